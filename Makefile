@@ -96,6 +96,10 @@ bench: $(VENV)/.dev ## Benchmark the server with a few object sizes and operatio
 compare: $(VENV)/.dev ## Benchmark the server against MinIO (MINIO_BIN) on one disk, four disks and four nodes (as root)
 	@exec $(BIN)/python -m loadtests.compare $(ARGS)
 
+.PHONY: compare-operations
+compare-operations: $(VENV)/.dev ## Time every operation against MinIO (MINIO_BIN) on one disk, four disks and four nodes (as root)
+	@exec $(BIN)/python -m loadtests.operations $(ARGS)
+
 .PHONY: compare-applications
 compare-applications: $(VENV)/.dev ## Benchmark whole jobs of six applications against MinIO (as root, after make test-deps)
 	@exec $(BIN)/python -m loadtests.applications $(ARGS)

@@ -20,11 +20,11 @@ import sys
 import tempfile
 import time
 from collections.abc import Sequence
-from contextlib import AbstractContextManager, ExitStack
-from dataclasses import replace
+from contextlib import ExitStack
 from pathlib import Path
 
 from loadtests.support import (
+    by_name,
     cases,
     checks,
     conditions,
@@ -52,8 +52,6 @@ QUIET_CHECK_S = 1.0
 FREE_BYTES_MIN = 10 << 30
 IN_EVERY_SETUP = ("minio",)  # the other stores run only in the plain setup
 NOT_REPEATED_WITH_SSE = (cases.Kind.COLD, *cases.HANDSHAKE_KINDS, *cases.RESUMED_KINDS)  # keeps the default run short
-# By default the data of deleted objects stays for a minute, and its removal would disturb later measurements.
-OUR_CLEANUP = {"BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "0"}
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -166,33 +164,12 @@ def _start(
         raise PeerFailed(f"the servers are {', '.join(names)}: their names must differ, and --base must be one of them")
     servers = []
     for name in started:
-        server = stack.enter_context(_server(name, _made(directory / name), setup, options, links))
-        servers.append(replace(server, name=name, directory=directory / name))
+        server = stack.enter_context(
+            by_name.running(name, directory, setup, links, options.checkout, options.server_flags)
+        )
+        servers.append(server)
         _say(f"{name} is process {', '.join(map(str, server.target.pids))}")
     return [*servers, *foreign]
-
-
-def _server(
-    name: str, directory: Path, setup: Setup, options: argparse.Namespace, links: Network | None
-) -> AbstractContextManager[Server]:
-    if setup.is_redundant:
-        hosts = links.add_nodes(redundant.COUNT) if links else ()
-        return redundant.running(
-            redundant.named(name, options.checkout, options.server_flags, OUR_CLEANUP), directory, setup, hosts
-        )
-    checkouts = {OURS: ROOT} | {each.name: each for each in options.checkout}
-    if name in checkouts:
-        return peers.bleepstore(
-            directory, options.server_flags, environ=OUR_CLEANUP, setup=setup, checkout=checkouts[name]
-        )
-    if name == FLOOR:
-        return peers.floor(directory, tls=setup.tls)
-    program = peers.find(name)
-    if program is None:
-        raise PeerFailed(f"{name} is not on the PATH, and {name.upper()}_BIN is not set")
-    if name == "minio":
-        return peers.minio(directory, program, setup=setup)
-    return peers.PEERS[name](directory, program)
 
 
 def _facts(server: Server) -> ServerFacts:

@@ -21,6 +21,7 @@ from dataclasses import dataclass, field, replace
 
 RECEIVE_BYTES = 1 << 20
 SMALL_BYTES = 64 << 10
+KEPT_BYTES = 512 << 10
 POLL_S = 1.0
 SILENCE_MAX_S = 30.0  # a run ends with errors if no response completes for this long
 ERRORS_MAX = 1_000
@@ -53,9 +54,21 @@ class Target:
         return [] if self.pid is None else [self.pid, *(pid for _, pid in self.other_nodes)]
 
 
+@dataclass(frozen=True)
+class Expected:
+    """A right response has this status, no error document, and `text` in its first KEPT_BYTES, head included."""
+
+    status: int = 0  # 200 or 204, on which servers disagree
+    text: bytes = b""
+
+    def fits(self, status: int, response: bytes) -> bool:
+        has_status = status == self.status if self.status else status in (200, 204)
+        return has_status and self.text in response and (status >= 400 or b"<Error>" not in response)
+
+
 @dataclass
 class Outcome:
-    """The result of one client process. `seconds` has the duration of each request that returned 2xx.
+    """The result of one client process. `seconds` has the duration of each request that succeeded.
 
     `began_s` and `ended_s` are read from CLOCK_MONOTONIC, so they can be compared across processes.
     """
@@ -96,12 +109,20 @@ class Load:
     """A set of connections to one server, which `run` keeps busy with requests.
 
     With `reconnects`, each request has a new connection with a full TLS handshake. `chunks` are sent one by one
-    whenever the server says 100 Continue.
+    whenever the server says 100 Continue. Without `expected`, every response with a status of 2xx is a success.
     """
 
     def __init__(
-        self, target: Target, connections: int, *, is_head: bool, reconnects: bool, chunks: Sequence[bytes]
+        self,
+        target: Target,
+        connections: int,
+        *,
+        is_head: bool,
+        reconnects: bool,
+        chunks: Sequence[bytes],
+        expected: Expected | None = None,
     ) -> None:
+        self._expected = expected
         self._target, self._is_head, self._reconnects, self._chunks = target, is_head, reconnects, chunks
         self._epoll = select.epoll()
         self._buffer = memoryview(bytearray(RECEIVE_BYTES))
@@ -202,14 +223,17 @@ class Load:
             return False
         if not count:
             raise ConnectionResetError("the server closed the connection")
+        if self._expected and len(connection.kept) < KEPT_BYTES:
+            connection.kept += self._buffer[: min(count, KEPT_BYTES)]
         if not connection.take(self._buffer[:count], is_head=self._is_head):
             return False
         took_s = time.perf_counter() - connection.began_s
-        if 200 <= connection.status < 300:
+        status, kept = connection.status, connection.kept
+        if self._expected.fits(status, bytes(kept)) if self._expected else 200 <= status < 300:
             outcome.seconds.append(took_s)
         else:
             outcome.errors += 1
-            outcome.first_error = outcome.first_error or f"status {connection.status}: {connection.sample!r}"
+            outcome.first_error = outcome.first_error or f"status {status}: {bytes(kept[-500:]) or connection.sample!r}"
         return True
 
     def _connect(self, node: int, *, shakes_hands: bool = False) -> _Connection:
@@ -236,6 +260,7 @@ class _Connection:
         self.began_s = 0.0
         self.status = 0
         self.sample = b""  # the start of the response, for error messages
+        self.kept = bytearray()  # more of it, if its content is checked
         self._unsent: list[memoryview] = []
         self._head = b""
         self._left: int | None = None  # body bytes not yet received; None for a chunked body
@@ -249,6 +274,7 @@ class _Connection:
             whole = memoryview(body)
             self._unsent = [part for part in (memoryview(head), whole[at:], whole[:at]) if part]
         self.status, self._head = 0, b""
+        self.kept.clear()
         self.began_s = time.perf_counter()
 
     def send(self) -> bool:

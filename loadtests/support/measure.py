@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from multiprocessing.connection import Connection
 from typing import Any, Protocol
 
-from loadtests.support.client import Load, Outcome, Target
+from loadtests.support.client import Expected, Load, Outcome, Target
 from loadtests.support.interrupts import held
 from loadtests.support.usage import Usage, pss_mb
 from tests.support.process_tree import machine_cpu_s
@@ -37,7 +37,8 @@ class Job:
     """Prepared requests. With `repeats` they are sent in a loop until the time is up. Otherwise each is sent once.
 
     A request may include the start of its body, and `body` is sent after every request. See `Load.run` for
-    `turn_bytes`, and `Load` for `reconnects` and `chunks`. Of N nodes, node n gets requests n, n + N and so on.
+    `turn_bytes`, and `Load` for `reconnects`, `chunks` and `expected`. Of N nodes, node n gets requests n, n + N and so
+    on.
     """
 
     operation: str
@@ -47,10 +48,13 @@ class Job:
     turn_bytes: int = 0
     reconnects: bool = False
     chunks: Sequence[bytes] = ()
+    expected: Expected | None = None
 
     def client(self, target: Target, number: int, clients: int, connections: int) -> Callable[[float], Outcome]:
         is_head = self.operation == "HEAD"
-        load = Load(target, connections, is_head=is_head, reconnects=self.reconnects, chunks=self.chunks)
+        load = Load(
+            target, connections, is_head=is_head, reconnects=self.reconnects, chunks=self.chunks, expected=self.expected
+        )
         nodes = len(target.hosts)
         shares = [self.requests[node::nodes][number::clients] for node in range(nodes)]
         sources = [itertools.cycle(mine or self.requests) if self.repeats else iter(mine) for mine in shares]
@@ -89,7 +93,7 @@ class Answers:
     and so on. In a cluster, it counts only the requests to the node that got the most.
     """
 
-    requests: int  # requests that returned 2xx
+    requests: int  # requests that succeeded
     errors: int
     first_error: str
     elapsed_s: float

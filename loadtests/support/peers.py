@@ -186,7 +186,7 @@ def minio(
         data = [directory / f"data{{1...{drives}}}"] if isinstance(drives, int) else [each.resolve() for each in drives]
         # Without MINIO_CI_CD, MinIO refuses drives that are on the root file system.
         environ |= {"MINIO_STORAGE_CLASS_STANDARD": "EC:2", "MINIO_CI_CD": "1"}
-    if setup.sse:
+    if setup.sse or setup.key:
         environ["MINIO_KMS_SECRET_KEY"] = setups.master_key()
     trusted = str(setups.certificate(directory / "certs")[0]) if setup.tls else None
     command = [program, "server", "--address", f"127.0.0.1:{port}", "--certs-dir", str(directory / "certs")]

@@ -42,6 +42,7 @@ class Signer:
         in_header: bool = False,
         age_s: float = 0,
         payload_hash: str = UNSIGNED_PAYLOAD,
+        service: str = "s3",
     ) -> bytes:
         """Return the head of one signed request. `path` is not percent-encoded, `headers` have lower-case names.
 
@@ -53,7 +54,7 @@ class Signer:
             target = path + ("?" + urlencode(query, quote_via=quote) if query else "")
             headers = sign_headers(
                 method, self.endpoint + target, headers, Credential(self.access_key, self.secret_key, Principal(id="")),
-                region=self.region, now_s=time.time() - age_s, payload_hash=payload_hash,
+                region=self.region, now_s=time.time() - age_s, payload_hash=payload_hash, service=service,
             ).headers  # fmt: skip
         else:
             target = self._presigner.target(method, path, query, dict(headers))

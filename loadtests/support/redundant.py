@@ -83,7 +83,7 @@ def running(program: Program, directory: Path, setup: Setup, hosts: Sequence[Hos
     port, secret_key = NODE_PORT if hosts else free_port(), secrets.token_hex(16)
     certificate = setups.certificate(directory / "certs", addresses)[0] if setup.tls else None
     environ = {"MINIO_ROOT_USER": ACCESS_KEY, "MINIO_ROOT_PASSWORD": secret_key, **program.environ}
-    if setup.sse:
+    if setup.sse or setup.key:
         environ["MINIO_KMS_SECRET_KEY"] = setups.master_key()
     environ |= setups.bleepstore_environ(Setup(hook=setup.hook), directory)
     if hosts:

@@ -29,7 +29,7 @@ POLICY = {
     ],
 }
 HELP = (
-    "plain, or any of tls,policy,versions,lifecycle,multipart,sse,hook, and disks, nodes or nodes,latency; "
+    "plain, or any of tls,policy,versions,lifecycle,multipart,sse,key,hook, and disks, nodes or nodes,latency; "
     "'deployed' stands for the first five"
 )
 
@@ -55,6 +55,7 @@ class Setup:
     lifecycle: bool = False  # each bucket has a rule that applies to all of its objects
     multipart: bool = False  # the large objects that are read were uploaded in parts
     sse: bool = False  # SSE-S3, as the default of each bucket
+    key: bool = False  # a master key, without which no bucket may have that default
     hook: bool = False  # BleepStore has an empty before_request hook, so every request passes through Flask
     disks: bool = False  # one machine with four disks
     nodes: bool = False  # four nodes, each with one disk and one worker
@@ -123,7 +124,7 @@ def master_key() -> str:
 
 def bleepstore_environ(chosen: Setup, directory: Path) -> dict[str, str]:
     """Return the variables that BleepStore needs for a setup. The certificate is written to `directory`."""
-    environ = {"BLEEPSTORE_ENCRYPTION_KEYS": master_key()} if chosen.sse else {}
+    environ = {"BLEEPSTORE_ENCRYPTION_KEYS": master_key()} if chosen.sse or chosen.key else {}
     if chosen.tls:
         public, private = certificate(directory)
         environ |= {"BLEEPSTORE_SERVER_TLS_CERT_FILE": str(public), "BLEEPSTORE_SERVER_TLS_KEY_FILE": str(private)}

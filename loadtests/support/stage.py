@@ -117,7 +117,7 @@ class Stage:
                     return Prepared(self._batches(bucket, keys, duration_s), bucket, operations=BATCH_KEYS)
                 return Prepared(self._reads(case, [(f"/{bucket}/{key}", []) for key in keys], duration_s), bucket)
             case "HEAD" | "LOCATION" if case.is_about_a_bucket:
-                bucket, query = self._bucket("idle"), [("location", "")] if case.operation == "LOCATION" else []
+                bucket, query = self.bucket("idle"), [("location", "")] if case.operation == "LOCATION" else []
                 return Prepared(self._reads(case, [(f"/{bucket}", query)], duration_s), bucket)
             case "GET" | "HEAD" | "TAGS":
                 bucket, keys = self._objects(case.size_bytes)
@@ -131,8 +131,8 @@ class Stage:
             case "COPY":
                 return self._copies(case, self._fresh_keys(case, COPIES_PER_S_MAX * duration_s))
             case "UPLOAD":
-                bucket, keys = self._bucket("uploads"), self._fresh_keys(case, UPLOADS_PER_S_MAX * duration_s)
-                parts, body = case.size_bytes // PART_BYTES, _body(PART_BYTES)
+                bucket, keys = self.bucket("uploads"), self._fresh_keys(case, UPLOADS_PER_S_MAX * duration_s)
+                parts, body = case.size_bytes // PART_BYTES, random_body(PART_BYTES)
                 chunks = sdk.chunks(body) if case.kind == Kind.SDK else ()
                 return Prepared(Uploads(self.server.signer, bucket, keys, parts, body, chunks), bucket, keys)
             case "LIST":
@@ -168,12 +168,12 @@ class Stage:
         if not 200 <= status < 300 or not looks.get(case.operation, True):
             raise StageFailed(f"{case.name} was answered with {status} and {len(content)} bytes: {content[:300]!r}")
         if case.operation == "PUT":
-            self._read_back(prepared, job.body or _body(case.size_bytes))
+            self._read_back(prepared, job.body or random_body(case.size_bytes))
         elif case.operation == "RANGE":
             at = _range_start(0) - STAMP_BYTES
-            check_object(self.server, answer, _body(LARGE_BYTES - STAMP_BYTES)[at : at + RANGE_BYTES])
+            check_object(self.server, answer, random_body(LARGE_BYTES - STAMP_BYTES)[at : at + RANGE_BYTES])
         elif case.is_sdk_read:
-            check_object(self.server, answer, _body(case.size_bytes - STAMP_BYTES))
+            check_object(self.server, answer, random_body(case.size_bytes - STAMP_BYTES))
         self._delete_written(prepared)
 
     def finish(self, case: Case, prepared: Prepared, answers: Answers) -> None:
@@ -187,7 +187,7 @@ class Stage:
             at = max(answers.counts) * readers * prepared.operations % len(keys)
             keys[:] = keys[at:] + keys[:at]
         if case.kind == Kind.BESIDE:
-            self._written.append(replace(prepared, bucket=self._bucket("puts")))
+            self._written.append(replace(prepared, bucket=self.bucket("puts")))
             self.written_bytes += answers.beside_bytes // 2  # the rest was downloaded
         elif prepared.keys and case.size_bytes > KEPT_BYTES_MAX:
             self._written.append(prepared)
@@ -214,7 +214,7 @@ class Stage:
 
     def few_requests(self) -> None:
         """Create a bucket and send one PUT, GET, HEAD and DELETE. This also checks that the setup is in force."""
-        bucket = self._bucket("idle")
+        bucket = self.bucket("idle")
         if self.server.setup.policy:
             check_deny(self.server, bucket)
         for method, body in (("PUT", b"x" * KIB), ("GET", b""), ("HEAD", b""), ("DELETE", b"")):
@@ -222,6 +222,18 @@ class Stage:
             answer = self._expect(self.server.signer.head(method, f"/{bucket}/idle", length) + body)
             if method == "GET":
                 check_object(self.server, answer, b"x" * KIB)
+
+    def bucket(self, name: str) -> str:
+        """Return a bucket's full name. The first call creates the bucket, with the settings of the server's setup."""
+        bucket = f"{BUCKET_PREFIX}{self._run}-{name}"
+        if bucket not in self._filled:
+            head = functools.partial(self.server.signer.head, "PUT", f"/{bucket}")
+            self._expect(head(0))
+            self._filled[bucket] = []
+            for setting, body in self.server.setup.bucket_settings().items():
+                md5 = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
+                self._expect(head(len(body), [(setting, "")], [("content-md5", md5)], in_header=True) + body)
+        return bucket
 
     # -- work --------------------------------------------------------------------------------------------------------
 
@@ -264,7 +276,7 @@ class Stage:
         small, bucket = self._sdk_reads(case, duration_s)
         downloads, _ = self._sdk_reads(Case("GET", "8MiB", BESIDE_CONNECTIONS, Kind.SDK), duration_s)
         keys = self._fresh_keys(case, PUTS_PER_S_MAX[LARGE_BYTES] * duration_s)
-        uploads = self._put_job(self._bucket("puts"), keys, LARGE_BYTES, Kind.SDK)
+        uploads = self._put_job(self.bucket("puts"), keys, LARGE_BYTES, Kind.SDK)
         return Prepared(
             Beside(small, case.clients, (downloads, uploads), BESIDE_CONNECTIONS, LARGE_BYTES), bucket, keys
         )
@@ -286,16 +298,16 @@ class Stage:
         return Job("POST", requests, b"", repeats=False)
 
     def _puts(self, case: Case, keys: Sequence[str]) -> Prepared:
-        bucket = self._bucket("puts")
+        bucket = self.bucket("puts")
         return Prepared(self._put_job(bucket, keys, case.size_bytes, case.kind), bucket, keys)
 
     def _put_job(self, bucket: str, keys: Sequence[str], size_bytes: int, kind: Kind = Kind.PRESIGNED) -> Job:
         """Return PUTs of these keys."""
         if kind == Kind.SDK:
             heads = [sdk.put(self.server.signer, f"/{bucket}/{key}", size_bytes) for key in keys]
-            return Job("PUT", heads, b"", repeats=False, chunks=sdk.chunks(_body(size_bytes)))
+            return Job("PUT", heads, b"", repeats=False, chunks=sdk.chunks(random_body(size_bytes)))
         head = functools.partial(self.server.signer.head, "PUT", length=size_bytes, in_header=kind != Kind.PRESIGNED)
-        rest = _body(size_bytes - STAMP_BYTES)
+        rest = random_body(size_bytes - STAMP_BYTES)
         requests = []
         for key in keys:
             stamp = os.urandom(STAMP_BYTES)
@@ -306,7 +318,7 @@ class Stage:
     def _checksummed_job(self, bucket: str, keys: Sequence[str], size_bytes: int) -> Job:
         """Return PUTs that store a CRC32 with each object, as those of an SDK do."""
         head = functools.partial(self.server.signer.head, "PUT", length=size_bytes, in_header=True)
-        rest = _body(size_bytes - STAMP_BYTES)
+        rest = random_body(size_bytes - STAMP_BYTES)
         requests = []
         for key in keys:
             stamp = os.urandom(STAMP_BYTES)
@@ -314,14 +326,14 @@ class Stage:
         return Job("PUT", requests, rest, repeats=False)
 
     def _deletes(self, case: Case, keys: Sequence[str]) -> Prepared:
-        bucket = self._bucket("deletes")
+        bucket = self.bucket("deletes")
         self._fill(bucket, keys, case.size_bytes)
         head = functools.partial(self.server.signer.head, "DELETE", in_header=case.kind == Kind.HEADER)
         return Prepared(Job("DELETE", [head(f"/{bucket}/{key}") for key in keys], b"", repeats=False), bucket)
 
     def _copies(self, case: Case, keys: Sequence[str]) -> Prepared:
         source, objects = self._objects(case.size_bytes)
-        bucket = self._bucket("copies")
+        bucket = self.bucket("copies")
         requests = [
             self.server.signer.head(
                 "PUT", f"/{bucket}/{key}", 0, headers=[("x-amz-copy-source", f"/{source}/{objects[n % len(objects)]}")]
@@ -360,7 +372,7 @@ class Stage:
         The first call writes the objects and reads them once, because some servers' writes bypass the page cache.
         """
         name = f"{'sdk' if has_checksums else 'uncached'}-{size_bytes}"
-        is_new = not self._filled[self._bucket(name)]
+        is_new = not self._filled[self.bucket(name)]
         bucket, keys = self._stored(name, count, size_bytes, has_checksums=has_checksums)
         if is_new:
             random.Random(0).shuffle(keys)
@@ -370,14 +382,14 @@ class Stage:
         return bucket, keys
 
     def _stored(self, name: str, count: int, size_bytes: int, *, has_checksums: bool = False) -> tuple[str, list[str]]:
-        bucket = self._bucket(name)
+        bucket = self.bucket(name)
         if not self._filled[bucket]:
             self._filled[bucket] = self._keys(count)
             self._fill(bucket, self._filled[bucket], size_bytes, has_checksums=has_checksums)
         return bucket, self._filled[bucket]
 
     def _listed(self, label: str) -> str:
-        bucket = self._bucket(f"list-{label}")
+        bucket = self.bucket(f"list-{label}")
         if not self._filled[bucket]:
             count = LISTINGS[label]
             folders = max(PREFIXES, count // PAGE_KEYS)
@@ -401,7 +413,7 @@ class Stage:
         """Write objects with boto3's multipart uploads, and check that each has the ETag of such an upload."""
         from boto3.s3.transfer import TransferConfig
 
-        signer, rest = self.server.signer, _body(size_bytes - STAMP_BYTES)
+        signer, rest = self.server.signer, random_body(size_bytes - STAMP_BYTES)
         parts = TransferConfig(multipart_threshold=LARGE_BYTES, multipart_chunksize=STORED_PART_BYTES)
         s3 = boto_client(
             signer.endpoint, signer.access_key, signer.secret_key, region=signer.region,
@@ -422,18 +434,6 @@ class Stage:
         done = run_clients(self.server.target, work, connections, FILL_PROCESSES, FILL_TIMEOUT_S)
         if done.errors:
             raise StageFailed(f"{done.errors} requests failed outside the measurement: {done.first_error}")
-
-    def _bucket(self, name: str) -> str:
-        """Return a bucket's full name. The first call creates the bucket, with the settings of the server's setup."""
-        bucket = f"{BUCKET_PREFIX}{self._run}-{name}"
-        if bucket not in self._filled:
-            head = functools.partial(self.server.signer.head, "PUT", f"/{bucket}")
-            self._expect(head(0))
-            self._filled[bucket] = []
-            for setting, body in self.server.setup.bucket_settings().items():
-                md5 = base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()
-                self._expect(head(len(body), [(setting, "")], [("content-md5", md5)], in_header=True) + body)
-        return bucket
 
     def _read_back(self, prepared: Prepared, ending: bytes) -> None:
         request = self.server.signer.head("GET", f"/{prepared.bucket}/{prepared.keys[0]}")
@@ -491,6 +491,6 @@ def _sizes(headers: http.client.HTTPMessage, content: bytes) -> list[int]:
 
 
 @functools.lru_cache(maxsize=2)
-def _body(size_bytes: int) -> bytes:
+def random_body(size_bytes: int) -> bytes:
     """Return random bytes, which cannot be compressed."""
     return random.Random(size_bytes).randbytes(size_bytes)

@@ -1,0 +1,47 @@
+"""Start the server that a name stands for, in any setup: this BleepStore, another checkout, a peer or the floor."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import replace
+from pathlib import Path
+
+from loadtests.support import peers, redundant
+from loadtests.support.network import Network
+from loadtests.support.peers import FLOOR, OURS, PeerFailed, Server
+from loadtests.support.setups import Setup
+from tests import ROOT
+
+# By default the data of deleted objects stays for a minute, and its removal would disturb later measurements.
+OUR_CLEANUP = {"BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "0"}
+
+
+@contextmanager
+def running(
+    name: str, parent: Path, setup: Setup, links: Network | None, checkouts: Sequence[Path], flags: Sequence[str]
+) -> Iterator[Server]:
+    """Run a server in a new directory below `parent`. `flags` are for BleepStore. Raises: PeerFailed."""
+    directory = parent / name
+    directory.mkdir(parents=True)
+    with _server(name, directory, setup, links, checkouts, flags) as server:
+        yield replace(server, name=name, directory=directory)
+
+
+def _server(
+    name: str, directory: Path, setup: Setup, links: Network | None, checkouts: Sequence[Path], flags: Sequence[str]
+) -> AbstractContextManager[Server]:
+    if setup.is_redundant:
+        hosts = links.add_nodes(redundant.COUNT) if links else ()
+        return redundant.running(redundant.named(name, checkouts, flags, OUR_CLEANUP), directory, setup, hosts)
+    named = {OURS: ROOT} | {each.name: each for each in checkouts}
+    if name in named:
+        return peers.bleepstore(directory, flags, environ=OUR_CLEANUP, setup=setup, checkout=named[name])
+    if name == FLOOR:
+        return peers.floor(directory, tls=setup.tls)
+    program = peers.find(name)
+    if program is None:
+        raise PeerFailed(f"{name} is not on the PATH, and {name.upper()}_BIN is not set")
+    if name == "minio":
+        return peers.minio(directory, program, setup=setup)
+    return peers.PEERS[name](directory, program)

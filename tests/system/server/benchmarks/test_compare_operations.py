@@ -1,0 +1,71 @@
+"""Tests that `make compare-operations` covers every operation, and counts only right responses."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from fnmatch import fnmatchcase
+from pathlib import Path
+
+import pytest
+
+from bleepstore.admin.minio import operations as admin
+from bleepstore.s3.views import all_rules
+from loadtests.operations.table import MINIO_LACKS, NOT_TIMED, OPERATIONS
+from loadtests.operations.templates import Ask, Caller, Operation
+from loadtests.support import peers
+from loadtests.support.checks import StageFailed
+from loadtests.support.setups import Setup
+from tests.support import components
+
+
+@pytest.fixture(scope="module")
+def caller(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Caller]:
+    with peers.bleepstore(tmp_path_factory.mktemp("operations"), workers="1", setup=Setup(key=True)) as server:
+        yield Caller(server)
+
+
+def send(caller: Caller, operation: Operation) -> None:
+    job, names = caller.prepare(operation, 1)
+    assert caller.run(job, 1).requests == 1
+    caller.finish(operation, names)
+
+
+def refusals(caller: Caller) -> list[str]:
+    found = []
+    for operation in OPERATIONS:
+        try:
+            send(caller, operation)
+        except StageFailed as error:
+            found.append(f"{operation.name}: {error}")
+    return found
+
+
+def test_every_routed_operation_is_either_timed_or_listed_as_left_out() -> None:
+    routed = {rule.operation for rule in all_rules()} | set(map(admin.name_of, admin.OPERATIONS))
+    timed = {each.name.partition("-")[0] for each in OPERATIONS}
+    left_out = [{name for name in routed if fnmatchcase(name, pattern)} for pattern in (*MINIO_LACKS, *NOT_TIMED)]
+    assert all(left_out)
+    assert routed - timed == set().union(*left_out)
+
+
+def test_bleepstore_answers_every_request_of_the_table(caller: Caller) -> None:
+    assert not "\n".join(refusals(caller))
+
+
+@pytest.mark.full
+def test_minio_answers_every_request_of_the_table(tmp_path: Path) -> None:
+    with peers.minio(tmp_path, components.require("minio"), setup=Setup(key=True)) as server:
+        assert not "\n".join(refusals(Caller(server)))
+
+
+def test_a_wrong_status_a_missing_text_and_an_error_inside_a_success_are_noticed(caller: Caller) -> None:
+    location = Ask("GET /$bucket?location")
+    for wrong in (
+        Ask("GET /$bucket/missing"),
+        replace(location, status=404),
+        replace(location, has="elsewhere"),
+        Ask("POST /$bucket?delete", "<Delete><Object><Key>k</Key><VersionId>?</VersionId></Object></Delete>"),
+    ):
+        with pytest.raises(StageFailed, match="status [24]0[04]"):
+            send(caller, Operation("Wrong", wrong))
