@@ -149,7 +149,7 @@ class GroupWriter:
         outcomes: dict[int, Outcome] = {}
         in_order = (position for positions in by_view.values() for position in positions)
         for position, (_, found, answer) in zip(in_order, sorted(rows), strict=True):
-            outcomes[position] = Outcome(plan_rows(found)[0], (), answer and answer.removeprefix(triggers.REJECTED))
+            outcomes[position] = _outcome(found, answer)
         last = max(rows)[0]
         self._server.note_commit(last)
         self._server.note_changes(range(last - len(group), last + 1), [write.request for write in group])
@@ -189,6 +189,12 @@ def attempt(commit: Callable[..., Outcome], *args: object) -> Outcome | S3Error:
         return error
 
 
+def _outcome(found: str, answer: str | None) -> Outcome:
+    if answer is not None and answer.startswith(triggers.REJECTED):
+        return Outcome(plan_rows(found)[0], (), answer.removeprefix(triggers.REJECTED))
+    return Outcome(plan_rows(found)[0], () if answer is None else json.loads(answer))
+
+
 def _groups(writes: Sequence[_Write]) -> Iterator[Sequence[_Write]]:
     first, size_bytes = 0, 0
     for position, write in enumerate(writes):
@@ -203,7 +209,7 @@ def _insert(view: View, requests: Sequence[Request], of_group: Params) -> Statem
     rows = []
     packed = bytearray(1)  # SQLite takes the substring of an empty value to be NULL
     for request in requests:
-        named = {**request.params, "op_id": request.op_id}
+        named = {"key": "", **request.params, "op_id": request.op_id}
         row = [named[name] for name in view.parameters]
         inline = named.get("inline")
         if isinstance(inline, bytes):

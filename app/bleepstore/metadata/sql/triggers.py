@@ -10,7 +10,7 @@ For each row, the trigger does the following:
  2. It records the plan row and that reason in the table `operations`. If the write has been committed before, this
     aborts the group, whether or not its conditions still hold. The write then gets its first result.
  3. If the write is rejected, it gives back the sequence number and skips to the next row.
- 4. It runs the remaining steps, and appends to the change log.
+ 4. It runs the remaining steps, appends to the change log, and records the mutation's result.
 
 A view is named after a hash of its SQL. Servers of different releases therefore never run each other's triggers, and
 the views are not part of the schema's version.
@@ -23,7 +23,7 @@ from hashlib import sha256
 from itertools import takewhile
 from typing import Final
 
-from bleepstore.metadata.sql import objects, replicas, uploads
+from bleepstore.metadata.sql import buckets, objects, replicas, uploads
 from bleepstore.metadata.sql.mutation import BUCKET, COLUMNS, LOG_CHANGE, Mutation, Step, plan
 from bleepstore.metadata.sql.quota_steps import COUNT_UNLIMITED, IS_LIMITED
 from bleepstore.metadata.sql.schema import HIDDEN, ROOT_ID
@@ -48,11 +48,15 @@ _SKIP_IF_REJECTED: Final = (
     "UPDATE plan SET sequence = sequence - 1 WHERE refusal IS NOT NULL",
     "SELECT RAISE(IGNORE) FROM plan WHERE refusal IS NOT NULL",
 )
+_LOG: Final = f"{LOG_CHANGE} WHERE EXISTS (SELECT 1 FROM consumers)"  # noqa: S608 - constants
+_RECORD_RESULT: Final = """
+UPDATE operations SET answer = (SELECT json_group_array(json_array({columns})) FROM {source}) WHERE op_id = :op_id
+"""
 _OF_GROUP: Final = ("group_id", "committed_ms")
 
 
 class View:
-    """The view and the trigger for one mutation, which must have a plan and no `result`.
+    """The view and the trigger for one mutation, which must have a plan. Its `result` may only select columns.
 
     The statement `insert` takes these parameters:
 
@@ -86,18 +90,21 @@ class View:
 
 def _statements(mutation: Mutation) -> list[str]:
     assert mutation.plan is not None
-    assert mutation.result is None
     steps = [step.sql for step in mutation.steps]
     checks = list(takewhile(_CHECK.match, steps))
     changes = steps[len(checks) :]
     assert not any("refusal" in sql for sql in changes), "a write can be skipped only before it changes a row"
+    if mutation.is_logged:
+        changes.append(_LOG.replace(":kind", f"'{mutation.kind}'"))
+    if mutation.result is not None:
+        columns, _, source = mutation.result.removeprefix("SELECT ").partition(" FROM ")
+        changes.append(_RECORD_RESULT.format(columns=columns, source=source))
     return [
         mutation.plan.rpartition(" RETURNING ")[0].replace("refusal = ", f"refusal = '{REJECTED}' || ", 1),
         *(_CHECK.sub(_PREFIXED_CHECK, sql) for sql in checks),
         _RECORD,
         *_SKIP_IF_REJECTED,
         *changes,
-        LOG_CHANGE.replace(":kind", f"'{mutation.kind}'") + " WHERE EXISTS (SELECT 1 FROM consumers)",  # noqa: S608
     ]
 
 
@@ -178,12 +185,16 @@ VERSIONED_PUBLISH: Final = View(
 )
 SHORT_VIEWS: Final = (SIMPLE_PUBLISH, VERSIONED_PUBLISH)
 
+_OTHERS: Final = (
+    buckets.CREATE_BUCKET, buckets.DELETE_BUCKET, buckets.DELETE_DOCUMENT, buckets.PUT_DOCUMENT, buckets.SET_VERSIONING,
+    objects.PUBLISH_MANIFEST, objects.PUBLISH_UPLOAD, objects.REMOVE,
+    objects.UPDATE_REPLICATION, objects.UPDATE_VERSION, replicas.ADD_OBJECT,
+    uploads.ABORT_UPLOAD, uploads.CREATE_UPLOAD, uploads.PUT_PART,
+)  # fmt: skip
 # The view of each mutation that can join a group, by the `id` of the mutation. Hashing a mutation would be slow.
 VIEWS: Final = {
     id(objects.PUBLISH_INLINE): PUBLISH,
     id(objects.PUBLISH_BLOB): PUBLISH,
-    id(objects.REMOVE): View(objects.REMOVE),
-    id(replicas.ADD_OBJECT): View(replicas.ADD_OBJECT),
-    id(uploads.PUT_PART): View(uploads.PUT_PART),
+    **{id(mutation): View(mutation) for mutation in _OTHERS},
 }
 ALL_VIEWS: Final = tuple(dict.fromkeys((*SHORT_VIEWS, *VIEWS.values())))
