@@ -106,6 +106,11 @@ _declare("usage", _DATABASE, "the sign that a key-value engine has counted its u
 _declare("rename *", _DATABASE, "the client token of a rename")
 
 
+def is_read_by_requests(name: str) -> bool:
+    """Return whether ListBuckets or DeleteBucket reads a property. The sweep depends on none of these."""
+    return any(each.covers(name) for each in (STORE_ID, REPLICATION, REPORTS, ORIGINS, LEASES.of("origin.*")))
+
+
 def of_bucket(metadata: MetadataStore, bucket: str) -> list[tuple[str, str]]:
     """Return (name, text) for the properties that are deleted with a bucket. Raises: NoSuchBucket."""
     id_ = metadata.bucket(bucket).id

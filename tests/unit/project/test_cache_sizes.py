@@ -10,7 +10,7 @@ import pytest
 from bleepstore.auth import signer_cache
 from bleepstore.domain.config import cors, lifecycle, replication, website
 from bleepstore.domain.policy import abac
-from bleepstore.metadata.sql import look_ups, rows
+from bleepstore.metadata.sql import rows
 from bleepstore.server.http import parser
 
 ENTRIES = 30
@@ -20,7 +20,6 @@ LARGE_CHARS = 400_000
 CACHES: dict[str, Callable[[str], object]] = {
     "attributes": lambda text: rows._load_attributes(json.dumps([[], [["name", text]], "STANDARD", None])),
     "bucket tags": lambda text: abac._tags(json.dumps([["name", text]])),
-    "buckets": lambda text: look_ups._bucket(json.dumps([1, "bucket", "", "", 1, "", 1, {"policy": text}])),
     "cors": lambda text: cors.load(json.dumps([[[text], ["GET"], [], [], None, None]])),
     "header names": lambda text: parser._known_names((text,)),
     "lifecycle": lambda text: lifecycle.load(lifecycle.dump(lifecycle.Configuration((lifecycle.Rule(text, True),)))),

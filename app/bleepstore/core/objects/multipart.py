@@ -193,13 +193,15 @@ def complete_upload(
     claimed: ExpectedObject,
     condition: Condition | None,
     lock_configuration: Configuration | None = None,
+    seen: Upload | None = None,
 ) -> Stored:
     """Complete a multipart upload by creating one object from the listed parts.
 
     This takes a single commit, however many parts there are (invariant I5 in DESIGN.md).
 
     `lock_configuration` is the bucket's Object Lock configuration. If the upload was already completed with the same
-    part list, the original result is returned and `condition` is ignored.
+    part list, the original result is returned and `condition` is ignored. Pass the upload as `seen` if it has just been
+    read.
 
     Raises: NoSuchUpload, InvalidPartOrder, InvalidPart, EntityTooSmall, EntityTooLarge, BadDigest, InvalidRequest, and
     any error of `MetadataStore.publish`.
@@ -207,7 +209,7 @@ def complete_upload(
     require_ascending(listed)
     version_id = new_version_id()
     for _ in range(COMPLETE_ATTEMPTS_MAX):
-        upload = store.metadata.upload(bucket, key, upload_id)
+        upload, seen = seen or store.metadata.upload(bucket, key, upload_id), None
         if upload.state is UploadState.COMPLETED:
             return _repeated_result(upload, listed)
         new = assemble(store, upload, listed, claimed, version_id)

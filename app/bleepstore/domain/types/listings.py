@@ -35,6 +35,9 @@ class ListQuery:
 
     If `with_owners` is false, an engine may omit `owner_id` from `Listed` entries, which can save one read per entry.
     Full `Version` rows always include `owner_id`.
+
+    A request that has just read the bucket may give its id, which saves an engine from reading it again. If the bucket
+    has been deleted since, the page may then show it as it was at its deletion.
     """
 
     bucket: str
@@ -43,6 +46,7 @@ class ListQuery:
     after: str = ""
     limit: int = 1000
     with_owners: bool = True
+    bucket_id: int | None = None
 
 
 @frozen_dataclass
@@ -58,6 +62,7 @@ class VersionQuery:
     after: str = ""
     after_version_id: str | None = None
     limit: int = 1000
+    bucket_id: int | None = None
 
 
 @frozen_dataclass
@@ -74,6 +79,7 @@ class UploadQuery:
     after: str = ""
     after_upload_id: str | None = None
     limit: int = 1000
+    bucket_id: int | None = None
 
 
 class Listed(Protocol):

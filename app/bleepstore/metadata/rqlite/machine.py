@@ -21,21 +21,27 @@ import fcntl
 import os
 import time
 import weakref
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from contextlib import contextmanager
 from math import inf
+from sys import getsizeof
 from threading import Lock
-from typing import Final
+from typing import Any, Final
 
 from bleepstore import runtime
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.rqlite.cache import LIFETIME_S, CachedReads
 from bleepstore.metadata.sql.generations import IDENTITIES_COUNTER, SUFFIX, GenerationCounters
+from bleepstore.util.sized_cache import SizedCache
 from bleepstore.util.sqlite_files import file_size
 
 NAME: Final = "voters"  # the file is `voters.slots` in `cluster.data_dir`
 LOCK_MAX_S: Final = 10.0  # the lock is held for microseconds, unless its holder has been suspended
 LOCK_PAUSE_S: Final = 0.001
+RESULTS_MAX_BYTES: Final = 2 << 20
+RESULT_MAX_BYTES: Final = 64 << 10
+RESULT_ROWS_MAX: Final = 200  # so that measuring a result takes little time
+QUERY_BYTES: Final = 4_096  # the parameters of a query, which may include several keys
 
 _FLOOR, _SETTLED, _EPOCH = range(IDENTITIES_COUNTER + 1, IDENTITIES_COUNTER + 4)
 
@@ -57,6 +63,7 @@ class MachineReads(CachedReads):
         self._monotonic = monotonic
         self._confirmed_until_s = -inf
         self._threads = Lock()  # a POSIX lock does not exclude the threads of its own process
+        self._results: tuple[object, SizedCache[Hashable, list[Any]]] = None, SizedCache(0)  # and their state
 
     @property
     def floor(self) -> int:
@@ -66,6 +73,27 @@ class MachineReads(CachedReads):
     def is_confirmed(self) -> bool:
         """Whether a read may rely on the floor."""
         return self._monotonic() < self._confirmed_until_s
+
+    def rows(self, query: Hashable, read: Callable[[], list[Any]]) -> list[Any]:
+        """Return the rows of a query, from `read` unless they were read at the present floor.
+
+        Such rows are as current as those of a node at the floor.
+        """
+        if not self._max_bytes or (era := self._era()) is None:
+            return read()
+        state, results = self._results
+        if state != (era, self.floor):
+            self._results = _, results = (era, self.floor), SizedCache(min(self._max_bytes, RESULTS_MAX_BYTES))
+        found = results.get(query)
+        if found is None:
+            found = read()
+            if len(found) <= RESULT_ROWS_MAX and (size_bytes := _size_bytes(found)) <= RESULT_MAX_BYTES:
+                results.put(query, found, size_bytes)  # if the floor has risen meanwhile, nobody uses `results`
+        return found.copy()
+
+    def discard(self) -> None:
+        super().discard()
+        self._results = None, SizedCache(0)
 
     @contextmanager
     def confirming(self) -> Iterator[Callable[[int], None]]:
@@ -131,3 +159,7 @@ class MachineReads(CachedReads):
             self._threads.release()
             return False
         return True
+
+
+def _size_bytes(rows: list[Any]) -> int:
+    return QUERY_BYTES + sum([getsizeof(value) for row in rows for value in (row, *row)])

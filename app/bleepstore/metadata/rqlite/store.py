@@ -22,8 +22,8 @@ from bleepstore import runtime
 from bleepstore.config import Config
 from bleepstore.config.kinds import ConfigError
 from bleepstore.config.sections.metadata import Raft
-from bleepstore.domain.errors import NoSuchBucket, S3Error, SlowDown
-from bleepstore.domain.types import Bucket, Health, Lookup, Part
+from bleepstore.domain.errors import S3Error, SlowDown
+from bleepstore.domain.types import Bucket, BucketQuery, Health, Lookup, Page, Part
 from bleepstore.metadata.base import (
     STORE_ID_BYTES,
     STORE_NOTE,
@@ -35,29 +35,28 @@ from bleepstore.metadata.base import (
 )
 from bleepstore.metadata.batching import Batcher
 from bleepstore.metadata.features.consistency import ASSUMED_BUCKET, NEEDS_CURRENT
+from bleepstore.metadata.properties import is_read_by_requests
 from bleepstore.metadata.rqlite.cache import LIFETIME_S, CachedReads, RecentReads
 from bleepstore.metadata.rqlite.client import Query, RqliteClient, StatementFailed, rows_in
 from bleepstore.metadata.rqlite.keys import recover_keys
 from bleepstore.metadata.rqlite.machine import MachineReads, is_shared
-from bleepstore.metadata.sql import scans, triggers, verify
+from bleepstore.metadata.sql import buckets, scans, triggers, verify
 from bleepstore.metadata.sql.constraint_errors import rejection_in
 from bleepstore.metadata.sql.execution import PublishRequest, Request
 from bleepstore.metadata.sql.generations import COUNTERS
-from bleepstore.metadata.sql.look_ups import Wanted, look_up_all, with_number
-from bleepstore.metadata.sql.mutation import Outcome, Params
+from bleepstore.metadata.sql.look_ups import Wanted, with_number
+from bleepstore.metadata.sql.mutation import Outcome, Params, Read
 from bleepstore.metadata.sql.operations import NEWEST, OLDEST_NOTE, TOO_OLD, Done, Invalid, Refused, Statement
 from bleepstore.metadata.sql.properties import KEEP_NOTE
 from bleepstore.metadata.sql.remote import BATCHED, SCHEMA, RemoteSqlStore
-from bleepstore.metadata.sql.rows import BUCKETS_MAX_BYTES, bucket_bytes
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.threads import in_threads
 from bleepstore.util import voter_flags
-from bleepstore.util.sized_cache import SizedCache
 
 INLINE_MAX_BYTES: Final = 16_384  # every node stores inline bytes in its log, its database and its snapshots
 VERSION_NOTE: Final = "schema_version"
 FULL_CHECK_EVERY_S: Final = 0.1
-PAGES_MAX: Final = 16  # pages of parts in one request; each has up to 1,000 rows
+QUERIES_MAX: Final = 16  # in one request; each has up to 1,000 rows
 
 # Maps values of `cluster.read_consistency` to rqlite's read levels. These values read from the leader. With any other
 # value, the nearest node serves the read.
@@ -77,9 +76,14 @@ _BINARY_PARAMETERS: Final = re.compile(r":(inline|payload)\b")
 _BINARY_COLUMNS: Final = re.compile(r"(?<=[ (])(?:data\.)?bytes(?=\s+FROM)")
 _LIKE_BYTES: Final = re.compile(r"\s*[xX]'")
 _RETURNING: Final = re.compile(r"\sRETURNING [\w, ]+\s*$")
+# The reads of requests wait for a batch on the hub, as look-ups do.
+_READS: Final = (
+    "annotations", "bucket_quota", "identities", "identity", "list_buckets", "list_current", "list_notes",
+    "list_uploads", "list_versions", "note", "parts", "upload", "user_quota",
+)  # fmt: skip
 
 
-@in_threads(except_for=(*BATCHED, "last_seen_bucket", "parts", "suspect_damage"))
+@in_threads(except_for=(*BATCHED, *_READS, "last_seen_bucket", "suspect_damage"))
 class RqliteStore(RemoteSqlStore):
     name = "raft"
     shared = True
@@ -109,13 +113,14 @@ class RqliteStore(RemoteSqlStore):
         self._above_floor = self._machine if consistency == "linearizable" else None
         self._cache: CachedReads | None = self._recent or self._above_floor
         self._reader.batcher.lingers = self._above_floor is None  # a batch is dear only if it asks a quorum
-        self._seen_buckets: SizedCache[str, Bucket] = SizedCache(BUCKETS_MAX_BYTES)
         self._may_be_stale = consistency not in _CURRENT_LEVELS
         self._current: Batcher[Wanted, Lookup] = Batcher(
-            "metadata-current-reader", partial(look_up_all, self.query), lingers=True, cooperates=True
+            "metadata-current-reader", partial(self._look_ups.run, self.query), lingers=True, cooperates=True
         )
-        self._pages: Batcher[Query, list[Any]] = Batcher(
-            "metadata-parts-reader", self._query_all, batch_max=PAGES_MAX, cooperates=True
+        # Listings have their own queue, so that a slow one delays no download or upload.
+        self._points, self._listings = (
+            Batcher[Query, list[Any]](name, self._read_all, batch_max=QUERIES_MAX, cooperates=True)
+            for name in ("metadata-point-reader", "metadata-listing-reader")
         )
         self.inline_max_bytes = INLINE_MAX_BYTES
         self._client = client
@@ -213,7 +218,7 @@ class RqliteStore(RemoteSqlStore):
     def close(self) -> None:
         super().close()
         self._current.stop()
-        self._pages.stop()
+        self._points.stop()
         self._client.close()
 
     def check(self) -> Health:
@@ -224,6 +229,7 @@ class RqliteStore(RemoteSqlStore):
         return self._trouble
 
     def suspect_damage(self) -> None:
+        self._look_ups.forget()
         if self._cache is not None:
             self._cache.discard()  # a repair changes no position, so a damaged row would stay
         if self._flags:
@@ -239,23 +245,13 @@ class RqliteStore(RemoteSqlStore):
 
     def bucket(self, name: str) -> Bucket:
         if self._may_be_stale and NEEDS_CURRENT.get():
-            return self._remember(name, self._current.call)
+            return self._current.call(Wanted(name)).bucket
         if self._cache is None:
-            return self._remember(name, self._reader.batcher.call)
+            return super().bucket(name)
         return self._cache.bucket(name, self._reader.batcher.call)
 
-    def _remember(self, name: str, read: Callable[[Wanted], Lookup]) -> Bucket:
-        try:
-            found = read(Wanted(name)).bucket
-        except NoSuchBucket:
-            self._seen_buckets.discard(name)
-            raise
-        if self._seen_buckets.get(name) is not found:
-            self._seen_buckets.put(name, found, bucket_bytes(found))
-        return found
-
     def last_seen_bucket(self, name: str) -> Bucket | None:
-        return self._seen_buckets.get(name)
+        return None if self._above_floor else self._look_ups.last_seen(name)  # one machine has an exact cache
 
     def submit(self, request: Request) -> Outcome:
         if (assumed := ASSUMED_BUCKET.get()) is not None and isinstance(request, PublishRequest):
@@ -274,18 +270,20 @@ class RqliteStore(RemoteSqlStore):
 
     def look_up_all(self, wanted: list[Wanted]) -> Sequence[Lookup | Exception]:
         if self._above_floor is not None:
-            read = partial(self._read_above_floor, self._above_floor)
+            read = partial(self._look_up_above_floor, self._above_floor)
         else:
             last_write = 0 if self._recent is None else max(map(self._recent.last_write, wanted))
             read = partial(self._read_at_level, last_write=last_write)
-        found = look_up_all(read, wanted)
+        found = self._look_ups.run(read, wanted)
         if any(isinstance(each, ValueError) for each in found):  # a row cannot be decoded
             self.suspect_damage()
         return found
 
     def parts(self, upload_id: str, first: int, last: int, limit: int) -> Sequence[Part]:
-        """Every download of a multipart object calls this, so it needs no thread, and concurrent calls share a request."""
-        return scans.parts(lambda sql, named: self._pages.call((sql, named)), upload_id, first, last, limit)
+        return scans.parts(self.read_current, upload_id, first, last, limit)
+
+    def list_buckets(self, query: BucketQuery) -> Page[Bucket]:
+        return buckets.list_buckets(self._read_listing, query)
 
     def _after_write(self, request: Request) -> None:
         # A rejected write counts too, because its caller may have relied on a stale entry and will read again.
@@ -301,10 +299,7 @@ class RqliteStore(RemoteSqlStore):
             runtime.sleep(LIFETIME_S)  # until the others ask a quorum again
 
     def query(self, sql: str, named: Params) -> list[Any]:
-        (found,) = self._query_all([(sql, named)])
-        if isinstance(found, Exception):
-            raise found
-        return found
+        return _only(self._query_all([(sql, named)]))
 
     def _query_all(self, queries: Sequence[Query]) -> list[list[Any] | Exception]:
         """Ask a quorum once, and return the rows of each query, or its error."""
@@ -315,10 +310,37 @@ class RqliteStore(RemoteSqlStore):
             with self._machine.confirming() as confirm:
                 *found, after = self._client.query_all([*bound, _POSITION], "linearizable")
                 if "no such table" not in after.get("error", ""):  # before the first migration
-                    confirm(rows_in(after)[0][0] or 0)
-        return [_rows_or_error(sql, result) for (sql, _), result in zip(queries, found, strict=True)]
+                    confirm(_position(after))
+        return _results(queries, found)
 
-    def _read_above_floor(self, machine: MachineReads, sql: str, named: Params) -> list[Any]:
+    def _read_all(self, queries: Sequence[Query]) -> list[list[Any] | Exception]:
+        """Like `_query_all`, but ask only the leader if it has everything that this machine has seen."""
+        machine = self._above_floor
+        if machine is not None and machine.is_confirmed:
+            floor, bound = machine.floor, [_bound(*each) for each in queries]
+            before, *found, after = self._client.query_all([_POSITION, *bound, _POSITION], "weak")
+            if _position(before) >= floor:
+                machine.note_read(_position(after))
+                return _results(queries, found)
+        return self._query_all(queries)
+
+    def read_current(self, sql: str, named: Params) -> list[Any]:
+        return self._read_cached(self._points.call, sql, named)
+
+    def _reader_of_note(self, name: str) -> Read:
+        return self.read_current if is_read_by_requests(name) else self.rows
+
+    def _read_listing(self, sql: str, named: Params) -> list[Any]:
+        if runtime.own_hub() is None:  # a thread may scan for long
+            return _only(self._read_all([(sql, named)]))
+        return self._read_cached(self._listings.call, sql, named)
+
+    def _read_cached(self, read: Callable[[Query], list[Any]], sql: str, named: Params) -> list[Any]:
+        if self._above_floor is None:
+            return read((sql, named))
+        return self._above_floor.rows((sql, *named.items()), partial(read, (sql, named)))
+
+    def _look_up_above_floor(self, machine: MachineReads, sql: str, named: Params) -> list[Any]:
         """Run look-ups on the leader without a quorum. Ask one if the leader lacks what this machine has already seen."""
         if machine.is_confirmed:
             floor = machine.floor
@@ -329,9 +351,9 @@ class RqliteStore(RemoteSqlStore):
         return self.query(sql, named)
 
     def read(self, sql: str, named: Params) -> list[Any]:
-        if self._may_be_stale and NEEDS_CURRENT.get():
-            return self.query(sql, named)
-        return self._read_at_level(sql, named)
+        if self._consistency == "linearizable" or (self._may_be_stale and NEEDS_CURRENT.get()):
+            return self._read_listing(sql, named)
+        return self._threads.offload(self._read_at_level, sql, named)
 
     def _read_at_level(self, sql: str, named: Params, last_write: int = 0) -> list[Any]:
         """Read at the configured level. Prefer the leader to a node that lacks the operation number `last_write`."""
@@ -413,6 +435,20 @@ def _counters(requests: Iterable[Request]) -> list[int]:
 def _is_supervised(config: Config) -> bool:
     """Return whether `serve` runs this rqlite. `manages_rqlite` is false once managed_rqlite.py has set the URLs."""
     return os.path.dirname(config.metadata.raft.ca_file) == os.path.abspath(f"{config.cluster.data_dir}/tls")
+
+
+def _position(result: dict[str, Any]) -> int:
+    return rows_in(result)[0][0] or 0
+
+
+def _results(queries: Sequence[Query], found: Sequence[dict[str, Any]]) -> list[list[Any] | Exception]:
+    return [_rows_or_error(sql, result) for (sql, _), result in zip(queries, found, strict=True)]
+
+
+def _only(results: Sequence[list[Any] | Exception]) -> list[Any]:
+    if isinstance(found := results[0], Exception):
+        raise found
+    return found
 
 
 def _rows_or_error(sql: str, result: dict[str, Any]) -> list[Any] | Exception:

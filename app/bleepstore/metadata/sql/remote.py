@@ -1,7 +1,7 @@
 """The base class for SQL engines that run as a separate server, such as rqlite.
 
-Puts, deletes and uploaded parts are committed in groups (group_commit.py), and look-ups are read in batches
-(look_ups.py). Any other write request becomes a list of statements, which the server runs in one transaction:
+The usual changes to objects, uploads and buckets are committed in groups (group_commit.py), and look-ups are read in
+batches (look_ups.py). Any other write request becomes a list of statements, which the server runs in one transaction:
 
  1. Insert a row with the request's operation id into the `operations` table. This fails if the request has already run.
  2. Check the request's preconditions and change the data (see mutation.py).
@@ -34,7 +34,7 @@ from bleepstore.metadata.sql import operations
 from bleepstore.metadata.sql.constraint_errors import NOTHING_TO_DO, REPEATED, s3_error
 from bleepstore.metadata.sql.execution import RemoveRequest, Request
 from bleepstore.metadata.sql.group_commit import GroupWriter, attempt
-from bleepstore.metadata.sql.look_ups import Wanted, look_up_all
+from bleepstore.metadata.sql.look_ups import LookUps, Wanted
 from bleepstore.metadata.sql.mutation import COLUMNS, LOG_CHANGE, Outcome, Params, unplanned
 from bleepstore.metadata.sql.operations import Done, Refused, Statement
 from bleepstore.metadata.sql.params import Named
@@ -43,7 +43,10 @@ from bleepstore.metadata.sql.store import SqlStore
 from bleepstore.metadata.threads import THREADS_MAX, WAIT_MAX_S
 
 # These methods of `MetadataStore` wait for a batch, and so need no thread of their own.
-BATCHED: Final = ("bucket", "look_up", "publish", "put_part", "remove")
+BATCHED: Final = (
+    "abort_upload", "bucket", "create_bucket", "create_upload", "delete_bucket", "look_up", "publish", "put_document",
+    "put_part", "remove", "set_versioning", "update_version",
+)  # fmt: skip
 _FORGOTTEN_MAX: Final = 20  # each request deletes up to this many expired operations, and as many change log rows
 
 
@@ -60,29 +63,23 @@ _LOG: Final = f"{LOG_CHANGE} WHERE EXISTS (SELECT 1 FROM consumers)"  # noqa: S6
 _READ_IDENTITIES: Final = "SELECT body FROM notes WHERE name = 'identities'"
 _COUNT_IDENTITIES: Final = unplanned("UPDATE notes SET body = CAST(body AS INTEGER) + 1 WHERE name = 'identities'")
 
-Query = Callable[[str, Params], list[Any]]
-
 
 class RemoteReader:
     """Reads metadata from a remote SQL server. It implements the `Reads` protocol.
 
-    The constructor takes the methods `query`, `read` and `look_up_all` of a `RemoteSqlStore`.
+    Its statements run in the methods of a `RemoteSqlStore`.
     """
 
-    def __init__(
-        self,
-        query: Query,
-        read: Query,
-        look_up: Callable[[list[Wanted]], Sequence[Lookup | Exception]],
-        *,
-        cooperates: bool = False,
-    ) -> None:
-        self.rows = query
-        self.scan_rows = self.listed_rows = read
-        self.batcher: Batcher[Wanted, Lookup] = Batcher("metadata-reader", look_up, lingers=True, cooperates=cooperates)
+    def __init__(self, store: RemoteSqlStore, *, cooperates: bool = False) -> None:
+        self._query = store.query
+        self.rows = store.read_current
+        self.scan_rows = self.listed_rows = store.read
+        self.batcher: Batcher[Wanted, Lookup] = Batcher(
+            "metadata-reader", store.look_up_all, lingers=True, cooperates=cooperates
+        )
 
     def scan[R](self, function: Callable[..., R], *args: Any) -> R:
-        return function(self.rows, *args)
+        return function(self._query, *args)
 
     def bucket(self, name: str) -> Bucket:
         return self.batcher.call(Wanted(name)).bucket
@@ -105,7 +102,8 @@ class RemoteSqlStore(SqlStore):
     def __init__(self) -> None:
         self.newest = 0
         self._newest_lock = Lock()
-        self._reader = RemoteReader(self.query, self.read, self.look_up_all, cooperates=self._cooperates)
+        self._look_ups = LookUps()
+        self._reader = RemoteReader(self, cooperates=self._cooperates)
         self._writer = GroupWriter(self, cooperates=self._cooperates)
         self._threads = runtime.Threads(THREADS_MAX, WAIT_MAX_S)  # for BATCHED methods that cannot join a batch
         self._watched = PolledGeneration(lambda: int(self.query(_READ_IDENTITIES, {})[0][0]))
@@ -123,6 +121,13 @@ class RemoteSqlStore(SqlStore):
     def query(self, sql: str, named: Params) -> list[Any]:
         """Return the rows of a read-only statement. Raises: MetadataUnavailable."""
 
+    def _read(self, sql: str, named: Params) -> list[Any]:
+        return self.query(sql, named)  # the sweep and the system properties take no shortcut
+
+    def read_current(self, sql: str, named: Params) -> list[Any]:
+        """Run a request's short query. Like `query`, it sees every commit that has a row in `operations`."""
+        return self.query(sql, named)
+
     def read(self, sql: str, named: Params) -> list[Any]:
         """Run a look-up or a listing, and return its rows.
 
@@ -131,7 +136,7 @@ class RemoteSqlStore(SqlStore):
         return self.query(sql, named)
 
     def look_up_all(self, wanted: list[Wanted]) -> Sequence[Lookup | Exception]:
-        return look_up_all(self.read, wanted)
+        return self._look_ups.run(self.read, wanted)
 
     @abstractmethod
     def transact(self, statements: Sequence[Statement]) -> Sequence[Any]:

@@ -34,7 +34,7 @@ from bleepstore.metadata.sql import buckets, changes, lifecycle, listing, move, 
 from bleepstore.metadata.sql.annotations import SqlAnnotations
 from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.identities import SqlIdentities
-from bleepstore.metadata.sql.mutation import Value
+from bleepstore.metadata.sql.mutation import Params, Read, Value
 from bleepstore.metadata.sql.quotas import SqlQuotas
 from bleepstore.metadata.sql.sweeping import SqlSweeping
 
@@ -50,22 +50,25 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas, SqlSweeping):
         return self._opened.scan(buckets.list_buckets, query)
 
     def list_current(self, query: ListQuery, *, brief: bool = False) -> Page[Any]:
-        bucket_id, reader = self.bucket(query.bucket).id, self._opened
+        bucket_id, reader = self._id_of(query), self._opened
         if brief:
             return listing.list_current_briefly(reader.listed_rows, bucket_id, query)
         return listing.list_current(reader.scan_rows, bucket_id, query)
 
     def list_versions(self, query: VersionQuery, *, brief: bool = False) -> Page[Any]:
-        bucket_id, read = self.bucket(query.bucket).id, self._opened.scan_rows
+        bucket_id, read = self._id_of(query), self._opened.scan_rows
         if brief:
             return listing.list_versions_briefly(read, bucket_id, query)
         return listing.list_versions(read, bucket_id, query)
 
     def list_uploads(self, query: UploadQuery) -> Page[Upload]:
-        return listing.list_uploads(self._opened.scan_rows, self.bucket(query.bucket).id, query)
+        return listing.list_uploads(self._opened.scan_rows, self._id_of(query), query)
+
+    def _id_of(self, query: ListQuery | VersionQuery | UploadQuery) -> int:
+        return query.bucket_id or self.bucket(query.bucket).id
 
     def upload(self, bucket: str, key: str, upload_id: str) -> Upload:
-        found = self._read(uploads.READ_UPLOAD, {"bucket": bucket, "key": key, "upload_id": upload_id})
+        found = self._opened.rows(uploads.READ_UPLOAD, {"bucket": bucket, "key": key, "upload_id": upload_id})
         if not found:
             self.bucket(bucket)
         if not found or not found[0][0]:
@@ -91,15 +94,18 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas, SqlSweeping):
         return [row[0] for row in self._read(move.READ_BACKENDS, {})]
 
     def note(self, name: str) -> str | None:
-        found = self._read(properties.READ_NOTE, {"name": name})
+        found = self._reader_of_note(name)(properties.READ_NOTE, {"name": name})
         return found[0][0] if found else None
 
     def put_note(self, name: str, text: str, expected: str | None) -> bool:
         return bool(self._write_rows(properties.PUT_NOTE, {"name": name, "body": text, "expected": expected}))
 
     def list_notes(self, prefix: str, limit: int) -> Sequence[tuple[str, str]]:
-        found = self._read(properties.LIST_NOTES, {"prefix": prefix, "end": f"{prefix}\U0010ffff", "limit": limit})
-        return [(name, text) for name, text in found]
+        named: Params = {"prefix": prefix, "end": f"{prefix}\U0010ffff", "limit": limit}
+        return [(name, text) for name, text in self._reader_of_note(prefix)(properties.LIST_NOTES, named)]
+
+    def _reader_of_note(self, name: str) -> Read:
+        return self._read
 
     def delete_note(self, name: str, expected: str) -> bool:
         return bool(self._write_rows(properties.DELETE_NOTE, {"name": name, "expected": expected}))

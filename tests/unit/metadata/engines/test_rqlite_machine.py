@@ -10,6 +10,7 @@ import subprocess
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -17,8 +18,10 @@ import pytest
 from bleepstore import runtime
 from bleepstore.config import load_config
 from bleepstore.domain.errors import BucketNotEmpty
-from bleepstore.domain.types import ListQuery, Versioning
+from bleepstore.domain.types import BucketQuery, ListQuery, Versioning
 from bleepstore.metadata.base import OutcomeUnknown
+from bleepstore.metadata.features.identities import IdentityEdit
+from bleepstore.metadata.properties import TICKS
 from bleepstore.metadata.rqlite import machine as rqlite_machine
 from bleepstore.metadata.rqlite.cache import LIFETIME_S
 from bleepstore.metadata.rqlite.store import RqliteStore
@@ -94,7 +97,7 @@ def test_a_process_asks_a_quorum_at_its_first_read_and_then_once_a_second(machin
 def test_a_write_by_another_process_invalidates_only_what_it_has_changed(machine: Machine) -> None:
     reader, writer = machine.reader(), machine.writer()
     writer.put(machine.bucket, "other")
-    writer.bucket()  # a commit outside a group
+    writer.store.put_note("any", "text", None)  # a commit outside a group
     assert machine.queries(lambda: machine.body(reader)) == (0, 0)
     writer.put(machine.bucket, "k", inline(b"new"))
     assert machine.body(reader) == b"new"
@@ -102,7 +105,9 @@ def test_a_write_by_another_process_invalidates_only_what_it_has_changed(machine
     assert reader.look_up(machine.bucket, "k").bucket.versioning is Versioning.ENABLED
 
 
-@pytest.mark.parametrize("witness", ["look-up", "listing", "query", "commit", "group", "rejection"])
+@pytest.mark.parametrize(
+    "witness", ["look-up", "listing", "short query", "query", "commit", "group", "rejection", "lone rejection"]
+)
 def test_once_any_process_has_seen_an_unannounced_commit_all_do(machine: Machine, witness: str) -> None:
     """Such a commit had an unknown outcome, or its writer was killed."""
     reader, other, bucket = machine.reader(), machine.writer(), machine.bucket
@@ -117,10 +122,12 @@ def test_once_any_process_has_seen_an_unannounced_commit_all_do(machine: Machine
     {
         "look-up": lambda: machine.body(other.store),
         "listing": lambda: other.store.list_current(ListQuery(bucket)),
+        "short query": lambda: other.store.identity("user", "any"),
         "query": lambda: other.store.note("any"),
-        "commit": other.bucket,
+        "commit": lambda: other.store.put_note("any", "text", None),
         "group": lambda: other.put(bucket, "other"),
         "rejection": be_rejected,
+        "lone rejection": lambda: other.store.change_identities([IdentityEdit("user", "any", "other", None)]),
     }[witness]()
     assert machine.body(reader) == b"late"
 
@@ -140,6 +147,37 @@ def test_a_leader_that_lacks_an_acknowledged_write_is_not_believed(machine: Mach
     stale = json.dumps({"results": [{"values": [[position, None, None, None]]}]}).encode()
     fault = machine.rig.proxy.add(Fault(answer(200, stale), contains=(LEADER,)))
     assert machine.body(reader) == b"new"
+    assert fault.met == 1
+
+
+def test_other_reads_need_no_quorum_and_no_query_until_the_next_commit(machine: Machine) -> None:
+    reader, writer = machine.reader(), machine.writer()
+    bucket = reader.bucket(machine.bucket)
+    assert machine.queries(lambda: reader.list_current(ListQuery(bucket.name, bucket_id=bucket.id))) == (0, 1)
+    assert machine.queries(lambda: reader.list_buckets(BucketQuery(None))) == (0, 1)
+    assert machine.queries(lambda: [reader.bucket_quota(bucket) for _ in range(3)]) == (0, 1)
+    before = reader.bucket_quota(bucket)
+    writer.put(bucket.name, "other", inline(b"x"))
+    assert reader.bucket_quota(bucket).size_bytes == before.size_bytes + 1
+    machine.rig.scene.put(bucket.name, "unannounced", inline(b"x"))
+    machine.now_s += LIFETIME_S
+    assert reader.bucket_quota(bucket).size_bytes == before.size_bytes + 2
+
+
+def test_the_sweep_always_asks_a_quorum(machine: Machine) -> None:
+    reader = machine.reader()
+    blobs = [machine.rig.scene.blob()]
+    for read in (partial(reader.garbage, 0, 1), partial(reader.unreferenced, blobs), partial(TICKS.text, reader)):
+        assert machine.queries(read) == machine.queries(read) == (1, 0)
+
+
+def test_a_listing_from_a_leader_that_lacks_an_acknowledged_write_is_not_believed(machine: Machine) -> None:
+    """The leader catches up just after the listing, which is too late."""
+    reader, position = machine.reader(), machine.rig.client.query(NEWEST, {})[0][0]
+    machine.writer().bucket()
+    stale = json.dumps({"results": [{"values": [[position]]}, {}, {"values": [[position + 2]]}]}).encode()
+    fault = machine.rig.proxy.add(Fault(answer(200, stale), contains=(LEADER,)))
+    assert len(reader.list_buckets(BucketQuery(None)).entries) == 2
     assert fault.met == 1
 
 

@@ -17,7 +17,7 @@ from bleepstore.domain.types import Condition, ListQuery, Versioning, VersionQue
 from bleepstore.metadata.base import MetadataUnavailable
 from bleepstore.metadata.rqlite.cache import LIFETIME_S, RecentReads
 from bleepstore.metadata.rqlite.store import RqliteStore
-from bleepstore.metadata.sql.look_ups import Wanted
+from bleepstore.metadata.sql.look_ups import TRUSTED_S, LookUps, Wanted
 from tests.conftest import StartServer
 from tests.contract.metadata.scene import Scene, inline
 from tests.support.databases import Rqlite
@@ -70,6 +70,31 @@ def test_one_query_serves_look_ups_of_every_kind(rig: Rig) -> None:
     assert isinstance(missing, NoSuchBucket)
 
 
+def test_a_look_up_carries_a_bucket_only_if_it_has_changed_or_was_read_long_ago(rig: Rig) -> None:
+    scene, store, now_s = rig.scene, rig.store, [0.0]
+    bucket, look_ups, rules = scene.bucket(), LookUps(lambda: now_s[0]), "r" * 10_000
+    store.put_document(bucket, "lifecycle", rules, scene.op())
+
+    def look_up() -> tuple[Any, bool]:
+        def read(sql: str, named: Any) -> list[Any]:
+            sent.extend(store.query(sql, named))
+            return sent
+
+        sent: list[Any] = []
+        found, _ = look_ups.run(read, [Wanted(bucket, "k"), Wanted(bucket)])
+        return found if isinstance(found, Exception) else found.bucket.documents, rules in str(sent)
+
+    assert [look_up(), look_up()] == [({"lifecycle": rules}, True), ({"lifecycle": rules}, False)]
+    store.put_document(bucket, "policy", "new", scene.op())
+    assert look_up() == ({"lifecycle": rules, "policy": "new"}, True)
+    rig.client.execute([("UPDATE bucket_documents SET body = 'restored' WHERE kind = 'policy'", {})])
+    now_s[0] += TRUSTED_S
+    assert look_up() == ({"lifecycle": rules, "policy": "restored"}, True)
+    scene.delete_bucket(bucket)
+    assert isinstance(look_up()[0], NoSuchBucket)
+    assert look_ups.last_seen(bucket) is None
+
+
 def test_one_query_serves_the_parts_of_several_downloads(rig: Rig) -> None:
     scene, store = rig.scene, rig.store
     bucket = scene.bucket()
@@ -82,7 +107,7 @@ def test_one_query_serves_the_parts_of_several_downloads(rig: Rig) -> None:
         for manifest, _ in objects:
             calls.append(pool.submit(store.parts, manifest.upload_id, 1, 9, 25))
             assert has_read.wait(PATIENCE_S)
-        wait_until(lambda: store._pages._depth() == len(objects) - 1, "the other calls")
+        wait_until(lambda: store._points._depth() == len(objects) - 1, "the other calls")
         proceed.set()
         assert [[part.blob for part in each.result()] for each in calls] == [blobs for _, blobs in objects]
     assert rig.proxy.count(contains=QUERY) == queries + 2
@@ -90,7 +115,7 @@ def test_one_query_serves_the_parts_of_several_downloads(rig: Rig) -> None:
 
 def test_a_query_that_fails_in_a_batch_fails_only_its_own_download(rig: Rig) -> None:
     failing = ("SELECT json('[')", {})
-    failed, whole = rig.store._pages.call_all([failing, ("SELECT 1", {})])
+    failed, whole = rig.store._points.call_all([failing, ("SELECT 1", {})])
     assert isinstance(failed, MetadataUnavailable)
     assert whole == [(1,)]
     with pytest.raises(MetadataUnavailable):
@@ -214,7 +239,7 @@ def test_a_write_depends_on_nothing_that_a_follower_has_read(
     assert look_ups() > before
     before = look_ups()
     assert client.list_objects_v2(Bucket="bucket")["KeyCount"] == 2
-    assert look_ups() >= before + 2, "the bucket and the listing are read in a native thread"
+    assert look_ups() > before
 
 
 def test_a_slow_read_is_not_cached_for_a_second_from_its_end(rig: Rig) -> None:

@@ -102,6 +102,7 @@ def list_object_versions(request: S3Request) -> S3Response:
     parameters, encode = request.query, encodes_urls(request.query)
     query = VersionQuery(
         bucket=request.bucket.name,
+        bucket_id=request.bucket.id,
         prefix=parameters.get("prefix") or "",
         delimiter=parameters.get("delimiter") or "",
         after=parameters.get("key-marker") or "",
@@ -155,6 +156,7 @@ def _list_query(request: S3Request, after: str, *, with_owners: bool) -> ListQue
     parameters = request.query
     return ListQuery(
         bucket=request.bucket.name,
+        bucket_id=request.bucket.id,
         prefix=parameters.get("prefix") or "",
         delimiter=parameters.get("delimiter") or "",
         after=after,

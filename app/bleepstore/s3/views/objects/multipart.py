@@ -114,6 +114,7 @@ def complete_multipart_upload(request: S3Request) -> S3Response:
         expected,
         write_condition(request),
         object_lock.configuration(request.bucket),
+        seen=named if upload is named else None,
     )
     twin_uploads.abort_replaced(request.store, named, upload)
     request.object_bytes = stored.size_bytes
@@ -186,6 +187,7 @@ def list_multipart_uploads(request: S3Request) -> S3Response:
     upload_id_marker = (parameters.get("upload-id-marker") or "") if key_marker else ""
     query = UploadQuery(
         bucket=request.bucket.name,
+        bucket_id=request.bucket.id,
         prefix=parameters.get("prefix") or "",
         delimiter=parameters.get("delimiter") or "",
         after=key_marker,
