@@ -5,11 +5,13 @@ Each change is written in one commit. The commit fails if any record that the ch
 
 from __future__ import annotations
 
+import random
 import re
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
+from bleepstore import runtime
 from bleepstore.core.identities.bindings import bind_old_policies
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.errors import S3Error
@@ -35,8 +37,10 @@ from bleepstore.domain.identity_errors import (
 )
 from bleepstore.domain.principals import ROOT
 from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
+from bleepstore.runtime.back_off import pause_after
 
 ATTEMPTS_MAX: Final = 20
+FIRST_PAUSE_S, PAUSE_MAX_S = 0.04, 0.3
 TAGS_MAX: Final = 50
 NAME_MAX_CHARS: Final = 128
 _NAME = re.compile(r"[\w+=,.@-]+", re.ASCII)
@@ -153,7 +157,9 @@ def change[T](
 
 
 def _commit[T](identities: Identities, edit: Callable[[IdentityTransaction], T]) -> T:
-    for _ in range(ATTEMPTS_MAX):
+    for conflicts in range(ATTEMPTS_MAX):
+        if conflicts:  # changes that share a record, such as a policy's count, would otherwise collide again
+            runtime.sleep(random.random() * pause_after(conflicts, FIRST_PAUSE_S, PAUSE_MAX_S))
         txn = IdentityTransaction(identities)
         result = edit(txn)
         edits = txn.edits()
