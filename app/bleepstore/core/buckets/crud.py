@@ -278,7 +278,8 @@ def put_acl(store: Store, bucket: Bucket, new: Acl) -> None:
         raise AccessDenied
     check_grants(new, store.directory)
     text = None if new == acls.private(bucket.owner_id) else acls.dump(new)
-    store.metadata.put_document(bucket.name, access.ACL_DOCUMENT, text, op_id(store, bucket, subject="acl"))
+    if text != bucket.documents.get(access.ACL_DOCUMENT):
+        store.metadata.put_document(bucket.name, access.ACL_DOCUMENT, text, op_id(store, bucket, subject="acl"))
 
 
 def refuse_acl_if_enforced(bucket: Bucket) -> None:

@@ -79,7 +79,7 @@ def effective_acl(bucket: Bucket, version: Version) -> Acl:
 
 
 def put_acl(store: Store, bucket: Bucket, version: Version, new: Acl) -> None:
-    """Replace a version's ACL. The ETag and modification time do not change.
+    """Replace a version's ACL. The ETag and modification time do not change, and the same ACL needs no commit.
 
     Raises: AccessControlListNotSupported, AccessDenied (the ACL names another owner), InvalidArgument,
     MalformedACLError, NoSuchBucket.
@@ -88,7 +88,8 @@ def put_acl(store: Store, bucket: Bucket, version: Version, new: Acl) -> None:
     if new.owner_id != version.owner_id:
         raise AccessDenied
     check_grants(new, store.directory)
-    _change(store, version, VersionChange(acl=new), "acl")
+    if new != effective_acl(bucket, version):
+        _change(store, version, VersionChange(acl=new), "acl")
 
 
 def _as_served[L: Listed](

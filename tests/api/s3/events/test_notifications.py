@@ -268,7 +268,8 @@ def test_each_operation_sends_its_event_in_order(s3: Any, receiver: Receiver) ->
     assert refusal(s3.put_object, **one, IfNoneMatch="*")[0] == 412
     s3.put_object_tagging(**one, Tagging={"TagSet": [{"Key": "k", "Value": "v"}]})
     s3.delete_object_tagging(**one)
-    s3.put_object_acl(**one, ACL="private")
+    for acl in ("private", "authenticated-read", "authenticated-read"):  # only the second changes anything
+        s3.put_object_acl(**one, ACL=acl)
     s3.put_object_retention(**one, Retention={"Mode": "GOVERNANCE", "RetainUntilDate": "2120-01-01T00:00:00Z"})
     copy = s3.copy_object(Bucket=bucket, Key="copy", CopySource=f"{bucket}/one")
     upload = {"Bucket": bucket, "Key": "parts"}
