@@ -6,6 +6,7 @@ Source: "IAM identities", AWS IAM user guide; specs/identities.md.
 
 from __future__ import annotations
 
+import base64
 import enum
 import json
 import secrets
@@ -21,7 +22,6 @@ ALL_OPENID = "openid:all"  # stands for all users of identity providers in a rev
 ALL_OPENID_ID = "openid"  # the name of their `UserSessions` record
 ARN_PREFIX = f"arn:aws:iam::{ACCOUNT_ID}:"
 SESSION_ARN_PREFIX = f"arn:aws:sts::{ACCOUNT_ID}:"
-_ID_CHARACTERS = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
 # Earlier releases cannot load a record with an unknown field, so the field `sent` is stored after the description.
 _BEFORE_SENT = "\n\nThe policy as MinIO's API received it: "
 
@@ -289,7 +289,7 @@ def new_id(kind: Kind) -> str:
 
 
 def random_id(prefix: str, characters: int) -> str:
-    return prefix + "".join(secrets.choice(_ID_CHARACTERS) for _ in range(characters))
+    return prefix + base64.b32encode(secrets.token_bytes(characters))[:characters].decode()
 
 
 def new_secret() -> str:

@@ -7,8 +7,9 @@ the console therefore keeps the restrictions. See specs/decisions/0101.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
-from typing import NamedTuple
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.core.identities.attachments import checked
@@ -16,6 +17,8 @@ from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.identities import AccessKey, ManagedPolicy
 from bleepstore.domain.policy.identity import IDENTITY_POLICY_MAX_CHARS
 from bleepstore.migration.minio.policies import is_translation, restricted, tidied
+
+SHORT_MAX_CHARS: Final = 1_024
 
 
 class Texts(NamedTuple):
@@ -25,13 +28,14 @@ class Texts(NamedTuple):
 
 def to_store(text: str, old: ManagedPolicy | AccessKey | None, max_chars: int = IDENTITY_POLICY_MAX_CHARS) -> Texts:
     """Return what replaces the policy of `old`. Raises: MalformedPolicyDocument."""
-    return runtime.offload_scan(_to_store, checked(text, max_chars), old)
+    text = checked(text, max_chars)
+    return _run(partial(_to_store, text, old), text, _document(old) if old else "")
 
 
 def as_sent(record: ManagedPolicy | AccessKey) -> str:
     """Return a policy as MinIO's API received it, or its document if that has been replaced since."""
     document = _document(record)
-    if record.sent and document and runtime.offload_scan(_comes_from, document, record.sent):
+    if record.sent and document and _run(partial(_comes_from, document, record.sent), document, record.sent):
         return record.sent
     return document
 
@@ -43,6 +47,11 @@ def unrestricted(identities: Identities) -> Iterator[ManagedPolicy | AccessKey]:
         text = _document(record)
         if ("Deny" in text or "Not" in text) and restricted(policy := json.loads(text)) != policy:
             yield record
+
+
+def _run[R](work: Callable[[], R], *texts: str) -> R:
+    """Do work on these policies in a thread, unless they are so short that the switch would cost more."""
+    return work() if max(map(len, texts)) <= SHORT_MAX_CHARS else runtime.offload_scan(work)
 
 
 def _to_store(text: str, old: ManagedPolicy | AccessKey | None) -> Texts:
