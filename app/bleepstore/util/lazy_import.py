@@ -35,7 +35,10 @@ class _Placeholder(ModuleType):
     def __getattr__(self, name: str) -> Any:
         if sys.modules.get(self.__name__) is self:
             del sys.modules[self.__name__]
-        return getattr(import_module(self.__name__), name)
+        found = getattr(import_module(self.__name__), name)
+        if callable(found):  # early importers keep the placeholder, and a variable may still change
+            setattr(self, name, found)
+        return found
 
 
 def import_later(name: str) -> None:
