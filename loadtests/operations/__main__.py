@@ -31,6 +31,8 @@ from tests import ROOT
 from tests.support.servers import ServerDied
 
 SETUPS = (PLAIN, Setup(disks=True), Setup(nodes=True))
+# MinIO, too, removes deleted data only later. The removal would be charged to whichever operation came next.
+NO_SWEEP = ("--storage.garbage_grace_s", "3600")
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -55,7 +57,14 @@ def _compare(setup: Setup, options: argparse.Namespace) -> int:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="operations-", dir=options.data_dir)))
         links = Network(stack, delayed=setup.latency) if setup.nodes else None
         started = (
-            by_name.running(name, directory.resolve(), replace(setup, key=True), links, options.checkout, options.flags)
+            by_name.running(
+                name,
+                directory.resolve(),
+                replace(setup, key=True),
+                links,
+                options.checkout,
+                [*NO_SWEEP, *options.flags],
+            )
             for name in names
         )
         callers = [Caller(stack.enter_context(each)) for each in started]
