@@ -14,25 +14,19 @@ import argparse
 import sys
 import tempfile
 from collections.abc import Sequence
-from contextlib import ExitStack
-from dataclasses import replace
 from fnmatch import fnmatchcase
 from pathlib import Path
 
-from loadtests.operations import timing
+from loadtests.operations import servers, timing
 from loadtests.operations.table import OPERATIONS
-from loadtests.operations.templates import Caller
-from loadtests.support import by_name, interrupts, peers, redundant, setups
+from loadtests.support import interrupts, peers, redundant, setups
 from loadtests.support.checks import StageFailed
-from loadtests.support.network import Network
 from loadtests.support.peers import OURS, PeerFailed
 from loadtests.support.setups import PLAIN, Setup
 from tests import ROOT
 from tests.support.servers import ServerDied
 
 SETUPS = (PLAIN, Setup(disks=True), Setup(nodes=True))
-# MinIO, too, removes deleted data only later. The removal would be charged to whichever operation came next.
-NO_SWEEP = ("--storage.garbage_grace_s", "3600")
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -53,23 +47,12 @@ def _compare(setup: Setup, options: argparse.Namespace) -> int:
         raise PeerFailed(f"the setup {setup.title} needs {lacking}; choose others with --setup")
     rounds, failures = timing.Timing(options.rounds, options.duration, options.profile), 0
     rows: list[timing.Row] = []
-    with ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="operations-", dir=options.data_dir)))
-        links = Network(stack, delayed=setup.latency) if setup.nodes else None
-        started = (
-            by_name.running(
-                name,
-                directory.resolve(),
-                replace(setup, key=True),
-                links,
-                options.checkout,
-                [*NO_SWEEP, *options.flags],
-            )
-            for name in names
-        )
-        callers = [Caller(stack.enter_context(each)) for each in started]
+    with (
+        tempfile.TemporaryDirectory(prefix="operations-", dir=options.data_dir) as directory,
+        servers.running(names, Path(directory).resolve(), setup, options.checkout, options.flags) as callers,
+    ):
         try:
-            for operation in options.operations:
+            for operation in (each for each in options.operations if each.runs_in(setup)):
                 print(f"{setup.title}: {operation.name}", file=sys.stderr, flush=True)
                 try:
                     rows += rounds.rows(callers, operation, options.clients)

@@ -236,6 +236,8 @@ def _identities() -> Iterator[Operation]:
 
     form = (("content-type", "application/x-www-form-urlencoded"),)
     yield _row("AssumeRole", Ask("POST /", "Action=AssumeRole&Version=2011-06-15&DurationSeconds=900", "<SessionToken>", headers=form, kind="sts"))
+    federate = "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&DurationSeconds=900&WebIdentityToken=$token"
+    yield _row("AssumeRoleWithWebIdentity", Ask("POST /", federate, "<SessionToken>", headers=form, kind="unsigned"))
 
 
 def _administration() -> Iterator[Operation]:

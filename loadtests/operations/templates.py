@@ -5,6 +5,7 @@ A template may contain these names, and those that an earlier request `keeps`:
     $bucket   a bucket with the settings of the setup     $own     a name that belongs to the operation
     $shared   a name that all operations share            $new     a name that belongs to one timed request
     $slot     one of SLOTS shared names, in turn          $index   1, 2, … in a request with `times`
+    $token    a token of the server's OpenID provider
     $host, $access_key, $secret_key                       the server's address, and the keys of its root user
 """
 
@@ -33,7 +34,7 @@ from loadtests.support.client import Expected
 from loadtests.support.measure import Answers, Job, run_clients
 from loadtests.support.peers import Server
 from loadtests.support.prepare import Signer
-from loadtests.support.setups import BUCKET_PREFIX
+from loadtests.support.setups import BUCKET_PREFIX, Setup
 from loadtests.support.stage import FILL_TIMEOUT_S, Stage, random_body
 
 SLOTS = 16
@@ -53,7 +54,7 @@ class Ask:
     status: int = 0  # by default 200 or 204
     headers: tuple[tuple[str, str], ...] = ()
     size_bytes: int = 0  # of a random body, in place of `body`
-    kind: str = "s3"  # or sts; form, for a browser's upload to the key in `body`; sealed, for an encrypted body
+    kind: str = "s3"  # or sts, unsigned, sealed (encrypted), or form: a browser's upload to the key in `body`
     keeps: str = ""  # a regular expression, whose named groups in the response become names
     times: int = 1
     as_root: bool = False  # also in a setup with a policy
@@ -75,11 +76,16 @@ class Operation:
     given: tuple[Ask, ...] = ()
     after: tuple[Ask, ...] = ()
 
+    def runs_in(self, setup: Setup) -> bool:
+        """Nodes cannot reach the OpenID provider, and a server does not trust its own certificate as a target's."""
+        texts = "".join(each.body for each in (self.ask, *self.given))
+        return not (setup.nodes and "$token" in texts) and not (setup.tls and "$host" in texts)
+
 
 class Caller:
     """Sends the requests of operations to one server. Every method may raise StageFailed."""
 
-    def __init__(self, server: Server) -> None:
+    def __init__(self, server: Server, token: str) -> None:
         self.server = server
         self._root = server.root or server.signer
         self._admin = replace(self._root, region="")  # as MinIO's clients sign
@@ -88,6 +94,7 @@ class Caller:
         self._kept: dict[tuple[str, str], Names] = {}  # by the line and body of each request that was sent
         self._names = {
             "bucket": Stage(server).bucket("operations"),
+            "token": token,
             "shared": self._shared,
             "host": self._root.endpoint.partition("://")[2],
             "access_key": self._root.access_key,
@@ -153,6 +160,8 @@ class Caller:
         signer = self._admin if path.startswith(ADMIN_PATH) else self._root if ask.as_root else self.server.signer
         if ask.kind == "form":
             return _form(signer, path, text, following_bytes)
+        if ask.kind == "unsigned":
+            return _unsigned(signer, path, dict(ask.headers)["content-type"], text, 0)
         body = _sealed(text, signer.secret_key) if ask.kind == "sealed" else text.encode()
         headers = [(name, Template(value).substitute(names)) for name, value in ask.headers]
         headers.append(("amz-sdk-invocation-id", secrets.token_hex(16)))
@@ -188,10 +197,13 @@ def _form(signer: Signer, path: str, key: str, following_bytes: int) -> bytes:
     start = f"--{BOUNDARY}\r\nContent-Disposition: form-data; name="
     form = "".join(f'{start}"{name}"\r\n\r\n{value}\r\n' for name, value in fields.items())
     form += f'{start}"file"; filename="file"\r\n\r\n'
+    return _unsigned(signer, path, f"multipart/form-data; boundary={BOUNDARY}", form, following_bytes)
+
+
+def _unsigned(signer: Signer, path: str, content_type: str, text: str, following_bytes: int) -> bytes:
     return (
-        f"POST {path} HTTP/1.1\r\nHost: {signer.endpoint.partition('://')[2]}\r\n"
-        f"Content-Type: multipart/form-data; boundary={BOUNDARY}\r\n"
-        f"Content-Length: {len(form) + following_bytes}\r\n\r\n{form}"
+        f"POST {path} HTTP/1.1\r\nHost: {signer.endpoint.partition('://')[2]}\r\nContent-Type: {content_type}\r\n"
+        f"Content-Length: {len(text) + following_bytes}\r\n\r\n{text}"
     ).encode()
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -19,29 +19,45 @@ OUR_CLEANUP = {"BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "0"}
 
 @contextmanager
 def running(
-    name: str, parent: Path, setup: Setup, links: Network | None, checkouts: Sequence[Path], flags: Sequence[str]
+    name: str,
+    parent: Path,
+    setup: Setup,
+    links: Network | None,
+    checkouts: Sequence[Path],
+    flags: Sequence[str],
+    environ: Mapping[str, str] = OUR_CLEANUP,
 ) -> Iterator[Server]:
-    """Run a server in a new directory below `parent`. `flags` are for BleepStore. Raises: PeerFailed."""
+    """Run a server in a new directory below `parent`. `flags` are for BleepStore, and `environ` also for MinIO.
+
+    Raises: PeerFailed.
+    """
     directory = parent / name
     directory.mkdir(parents=True)
-    with _server(name, directory, setup, links, checkouts, flags) as server:
+    with _server(name, directory, setup, links, checkouts, flags, environ) as server:
         yield replace(server, name=name, directory=directory)
 
 
 def _server(
-    name: str, directory: Path, setup: Setup, links: Network | None, checkouts: Sequence[Path], flags: Sequence[str]
+    name: str,
+    directory: Path,
+    setup: Setup,
+    links: Network | None,
+    checkouts: Sequence[Path],
+    flags: Sequence[str],
+    environ: Mapping[str, str],
 ) -> AbstractContextManager[Server]:
     if setup.is_redundant:
         hosts = links.add_nodes(redundant.COUNT) if links else ()
-        return redundant.running(redundant.named(name, checkouts, flags, OUR_CLEANUP), directory, setup, hosts)
+        command = redundant.named(name, checkouts, flags)
+        return redundant.running(replace(command, environ={**command.environ, **environ}), directory, setup, hosts)
     named = {OURS: ROOT} | {each.name: each for each in checkouts}
     if name in named:
-        return peers.bleepstore(directory, flags, environ=OUR_CLEANUP, setup=setup, checkout=named[name])
+        return peers.bleepstore(directory, flags, environ=environ, setup=setup, checkout=named[name])
     if name == FLOOR:
         return peers.floor(directory, tls=setup.tls)
     program = peers.find(name)
     if program is None:
         raise PeerFailed(f"{name} is not on the PATH, and {name.upper()}_BIN is not set")
     if name == "minio":
-        return peers.minio(directory, program, setup=setup)
+        return peers.minio(directory, program, environ=environ, setup=setup)
     return peers.PEERS[name](directory, program)

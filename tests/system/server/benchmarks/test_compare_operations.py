@@ -11,18 +11,19 @@ import pytest
 
 from bleepstore.admin.minio import operations as admin
 from bleepstore.s3.views import all_rules
+from loadtests.operations import servers
 from loadtests.operations.table import MINIO_LACKS, NOT_TIMED, OPERATIONS
 from loadtests.operations.templates import Ask, Caller, Operation
-from loadtests.support import peers
 from loadtests.support.checks import StageFailed
-from loadtests.support.setups import Setup
+from loadtests.support.peers import OURS
+from loadtests.support.setups import PLAIN
 from tests.support import components
 
 
 @pytest.fixture(scope="module")
 def caller(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Caller]:
-    with peers.bleepstore(tmp_path_factory.mktemp("operations"), workers="1", setup=Setup(key=True)) as server:
-        yield Caller(server)
+    with servers.running([OURS], tmp_path_factory.mktemp("operations"), PLAIN, flags=["--workers", "1"]) as callers:
+        yield callers[0]
 
 
 def send(caller: Caller, operation: Operation) -> None:
@@ -54,9 +55,10 @@ def test_bleepstore_answers_every_request_of_the_table(caller: Caller) -> None:
 
 
 @pytest.mark.full
-def test_minio_answers_every_request_of_the_table(tmp_path: Path) -> None:
-    with peers.minio(tmp_path, components.require("minio"), setup=Setup(key=True)) as server:
-        assert not "\n".join(refusals(Caller(server)))
+def test_minio_answers_every_request_of_the_table(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("MINIO_BIN", components.require("minio"))
+    with servers.running(["minio"], tmp_path, PLAIN) as callers:
+        assert not "\n".join(refusals(callers[0]))
 
 
 def test_a_wrong_status_a_missing_text_and_an_error_inside_a_success_are_noticed(caller: Caller) -> None:
