@@ -35,7 +35,11 @@ def to_store(text: str, old: ManagedPolicy | AccessKey | None, max_chars: int = 
 def as_sent(record: ManagedPolicy | AccessKey) -> str:
     """Return a policy as MinIO's API received it, or its document if that has been replaced since."""
     document = _document(record)
-    if record.sent and document and _run(partial(_comes_from, document, record.sent), document, record.sent):
+    if (
+        record.sent not in ("", document)
+        and document
+        and _run(partial(_comes_from, document, record.sent), document, record.sent)
+    ):
         return record.sent
     return document
 
