@@ -24,6 +24,7 @@ from bleepstore.domain.names import broken_bucket_rule, new_op_id, shown
 from bleepstore.domain.types import Bucket, Versioning
 from bleepstore.metadata.base import attempts_at
 from bleepstore.replication import targets
+from bleepstore.runtime.back_off import give_way
 
 CONSUMERS_MAX: Final = 200  # each has a lease to renew, and follows the whole feed
 
@@ -42,7 +43,7 @@ def put_configuration(store: Store, bucket: Bucket, new: Configuration, permit: 
     Raises: InvalidArgument, InvalidRequest, NoSuchBucket.
     """
     replication.check(new)
-    for _ in attempts_at("the bucket's configuration"):
+    for attempt in attempts_at("the bucket's configuration"):
         if bucket.versioning is not Versioning.ENABLED:
             raise InvalidRequest("Versioning must be 'Enabled' on the bucket to apply a replication configuration.")
         resolved = replace(new, rules=tuple(_resolved(store, bucket, rule, permit) for rule in new.rules))
@@ -52,6 +53,7 @@ def put_configuration(store: Store, bucket: Bucket, new: Configuration, permit: 
                 bucket.name, DOCUMENT, replication.dump(resolved), new_op_id(), bucket.generation
             )
             return
+        give_way(attempt + 1)
         authorised, bucket = bucket, store.metadata.bucket(bucket.name)
         if bucket.id != authorised.id:
             raise NoSuchBucket(BucketName=bucket.name)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import time
 from collections.abc import Callable, Iterable, Iterator
 from itertools import repeat, takewhile
@@ -12,6 +13,7 @@ from bleepstore import runtime
 FIRST_S: Final = 0.25  # before the first restart of a child process
 PAUSE_MAX_S: Final = 10.0
 STABLE_S: Final = 30.0  # after a run of this length, the next pause is the shortest again
+CONFLICT_PAUSES_S: Final = (0.04, 0.3)  # the limits of the first pause and of the longest
 DOUBLINGS_MAX: Final = 32  # so that a long outage cannot overflow a float
 
 
@@ -47,6 +49,12 @@ def every(pause_s: float, *, for_s: float) -> Iterator[float]:
 def pause_after[N: (int, float)](failures: int, first: N, longest: N) -> N:
     """Return the pause after this many consecutive failures. It is 0 for none, and doubles from `first` onwards."""
     return min(first * (1 << min(failures - 1, DOUBLINGS_MAX)), longest) if failures else 0
+
+
+def give_way(conflicts: int) -> None:
+    """Wait a random time after this many conflicts, so that concurrent changes to one record do not collide again."""
+    if conflicts:
+        runtime.sleep(random.random() * pause_after(conflicts, *CONFLICT_PAUSES_S))
 
 
 class BackOff:

@@ -5,13 +5,11 @@ Each change is written in one commit. The commit fails if any record that the ch
 
 from __future__ import annotations
 
-import random
 import re
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
-from bleepstore import runtime
 from bleepstore.core.identities.bindings import bind_old_policies
 from bleepstore.core.identities.directory import Identities
 from bleepstore.domain.errors import S3Error
@@ -37,10 +35,9 @@ from bleepstore.domain.identity_errors import (
 )
 from bleepstore.domain.principals import ROOT
 from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
-from bleepstore.runtime.back_off import pause_after
+from bleepstore.runtime.back_off import give_way
 
 ATTEMPTS_MAX: Final = 20
-FIRST_PAUSE_S, PAUSE_MAX_S = 0.04, 0.3
 TAGS_MAX: Final = 50
 NAME_MAX_CHARS: Final = 128
 _NAME = re.compile(r"[\w+=,.@-]+", re.ASCII)
@@ -158,8 +155,7 @@ def change[T](
 
 def _commit[T](identities: Identities, edit: Callable[[IdentityTransaction], T]) -> T:
     for conflicts in range(ATTEMPTS_MAX):
-        if conflicts:  # changes that share a record, such as a policy's count, would otherwise collide again
-            runtime.sleep(random.random() * pause_after(conflicts, FIRST_PAUSE_S, PAUSE_MAX_S))
+        give_way(conflicts)
         txn = IdentityTransaction(identities)
         result = edit(txn)
         edits = txn.edits()
