@@ -11,7 +11,8 @@
 # Docker's legacy builder runs every stage above its target, so the stages are ordered from the smallest image to the
 # largest. In each image the packages come before the application, so that a change of source does not touch them.
 
-ARG PYTHON_IMAGE=python:3.14-slim
+# Debian 13 has OpenSSL 3.5, whose AES-GCM is much faster than that of 3.0 on processors with AVX-512.
+ARG PYTHON_IMAGE=python:3.14-slim-trixie
 
 # The packages that every image has. The stages that derive from this one install only their additions, under /out.
 FROM ${PYTHON_IMAGE} AS packages

@@ -102,7 +102,9 @@ def images(image: str, tmp_path_factory: pytest.TempPathFactory) -> dict[str, st
     """Map the file's image names to local images. Migrating users only have to change the server's image."""
     context = tmp_path_factory.mktemp("mc")
     shutil.copy(require_mc(), context / "mc")
-    (context / "Dockerfile").write_text("FROM python:3.14-slim\nCOPY mc /usr/bin/mc\nRUN chmod 0755 /usr/bin/mc\n")
+    (context / "Dockerfile").write_text(
+        "FROM python:3.14-slim-trixie\nCOPY mc /usr/bin/mc\nRUN chmod 0755 /usr/bin/mc\n"
+    )
     docker("build", "--network=host", "-t", "bleepstore-tested-mc", str(context))
     context = tmp_path_factory.mktemp("app")
     shutil.copy(MINIO / "app.py", context / "app.py")

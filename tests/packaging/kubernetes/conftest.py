@@ -64,7 +64,9 @@ def locust(tmp_path_factory: pytest.TempPathFactory) -> str:
     """The values that select an image with the chart's version of Locust. It needs no registry."""
     tree = tmp_path_factory.mktemp("locust")
     version = yaml.safe_load((CHART / "values.yaml").read_text())["loadtest"]["image"]["tag"]
-    (tree / "Dockerfile").write_text(f"FROM python:3.14-slim\nRUN pip install --no-cache-dir locust=={version}\n")
+    (tree / "Dockerfile").write_text(
+        f"FROM python:3.14-slim-trixie\nRUN pip install --no-cache-dir locust=={version}\n"
+    )
     _provide(f"bleepstore-locust:{version}", str(tree))
     return "loadtest.image.repository=bleepstore-locust,loadtest.image.pullPolicy=Never"
 

@@ -1,5 +1,5 @@
 # MinIO's server and client, under the paths that its own images had.
-FROM python:3.14-slim
+FROM python:3.14-slim-trixie
 RUN apt-get update -q && apt-get install -q -y --no-install-recommends curl
 COPY minio mc /usr/bin/
 RUN mkdir /opt/bin && ln -s /usr/bin/minio /opt/bin/ \
