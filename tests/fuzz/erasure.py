@@ -30,7 +30,7 @@ def fragment_file(content: bytes, ref: BlobRef = REF, code: Code = CODE, positio
 def read_file(stored: bytes, first_block: int = 0, count: int = READ_BLOCKS_MAX) -> tuple[Fragment, bytes]:
     with tempfile.TemporaryFile() as file:
         os.write(file.fileno(), stored)
-        return fragment.read(file.fileno(), REF, CODE, first_block, count)
+        return fragment.Reader(file.fileno(), REF, CODE).read(first_block, count)
 
 
 def read_fragment(data: bytes) -> bool:

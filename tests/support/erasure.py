@@ -52,8 +52,7 @@ class Array(Disks):
             return lambda *args: released.wait() and method(*args)
 
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr(disk, "read_at_once", lambda *args: None)
-            patch.setattr(disk, "read_at_once_into", lambda *args: False)
+            patch.setattr(disk, "open_at_once", lambda *args: None)
             for name in methods:
                 patch.setattr(disk, name, blocked(getattr(disk, name)))
             try:

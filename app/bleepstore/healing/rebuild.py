@@ -114,7 +114,8 @@ def _read_cached(
     blocks = {}
     for index, (member, fragment) in enumerate(sources):
         blocks[fragment.position] = part = buffer[index * size_bytes : (index + 1) * size_bytes]
-        if not calls.pool.disk(member).read_at_once_into(ref, fragment, first, part):
+        cached = calls.pool.disk(member).open_at_once(ref, fragment.code)
+        if not cached or cached.fragment != fragment or not cached.read_into(first, [part]):
             return None
     return blocks
 

@@ -23,7 +23,8 @@ SCARCE_ABOVE = 24  # buffers in use; above this, or if the memory for transfers 
 class Buffers:
     """The buffer pool of one backend in one process. Thread-safe; each buffer has one user at a time."""
 
-    def __init__(self, monotonic: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, monotonic: Callable[[], float] = time.monotonic, size_bytes: int = BUFFER_BYTES) -> None:
+        self._size_bytes = size_bytes
         self._monotonic = monotonic
         self._free: deque[tuple[float, memoryview]] = deque(maxlen=FREE_MAX)  # each with the time of its return
         # The `id`s of the buffers in use. Unlike a counter, a set can be updated by several threads without a lock.
@@ -38,11 +39,11 @@ class Buffers:
         return len(self._lent) > SCARCE_ABOVE or BUDGET.is_tight()
 
     def take(self) -> memoryview:
-        """Return a page-aligned buffer of BUFFER_BYTES. Its content is undefined."""
+        """Return a page-aligned buffer. Its content is undefined."""
         try:
             _, buffer = self._free.pop()
         except IndexError:
-            buffer = memoryview(mmap.mmap(-1, BUFFER_BYTES, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS))
+            buffer = memoryview(mmap.mmap(-1, self._size_bytes, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS))
         self._lent.add(id(buffer))
         return buffer
 

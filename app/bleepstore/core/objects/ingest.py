@@ -278,8 +278,11 @@ class _BlobReceiver:
 
 
 def _collect(payload: Payload, room: memoryview) -> tuple[int, bool]:
-    """Read about HASHED_MIN_BYTES or more into `room`. Return the count, and False if the input has run dry."""
-    count, least = 0, min(len(room), HASHED_MIN_BYTES)
+    """Fill half of `room`, and at least HASHED_MIN_BYTES. Return the count, and False if the input has run dry.
+
+    A helper hashes one half while the next arrives. The last step is short, because the writer waits for its hash.
+    """
+    count, least = 0, min(len(room), max(len(room) // 2, HASHED_MIN_BYTES))
     while count < least:
         more = payload.read_into(room[count:])
         if more is None:

@@ -11,7 +11,6 @@ from bleepstore.config.kinds import chosen
 from bleepstore.domain.errors import BlobMissing, ServiceUnavailable
 from bleepstore.domain.types import BlobRef, Body, Health
 from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobInfo, ObjectStorage, PlaceGone
-from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.erasure import codec, marker
 from bleepstore.storage.erasure.calls import Batch, DiskCalls, successes
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
@@ -23,9 +22,12 @@ from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.erasure.quick_reader import QuickReader
 from bleepstore.storage.erasure.reader import BlobReader
 from bleepstore.storage.erasure.scan import scan
+from bleepstore.storage.erasure.write_buffers import WriteBuffers
 from bleepstore.storage.erasure.writer import ErasureWriter, plan_for
 
-GARBAGE_GRACE_S: Final = 3_600  # a download holds no file open, so it has this long to finish after a delete
+GARBAGE_GRACE_S: Final = (
+    3_600  # a download opens its files again and again, so it has this long to finish after a delete
+)
 CHECK_EVERY_S: Final = 2.0
 CHECK_WAIT_MAX_S: Final = 0.7
 NAMED_MAX: Final = 8  # disks that a health report names
@@ -51,8 +53,8 @@ class ErasureStorage(ObjectStorage):
         self.garbage_grace_s = garbage_grace_s
         self.pool = pool
         self.calls = DiskCalls(pool)
-        self._nodes = NodeWatch(pool)
-        self._buffers = Buffers()
+        self._nodes = NodeWatch(self.calls)
+        self._buffers = WriteBuffers()
         self._code = COPY  # of the latest write, because the hub must not wait for the layout
         self._health = Health(ok=True)
         self._health_until_s = 0.0
@@ -121,11 +123,11 @@ class ErasureStorage(ObjectStorage):
         return next(reader, b"") if reader.has_one_chunk else reader
 
     def read_at_once(self, ref: BlobRef, start: int = 0, length: int | None = None) -> Body | None:
-        """Return a range whose local fragments are in the page cache. A short one may wait briefly for other nodes."""
+        """Return a range whose local fragments are in the page cache. This may wait briefly for other nodes."""
         if length is None:
             return None
         quick = QuickReader(self.calls, _checked(ref))
-        first = quick.read(start, start + length) if quick.is_local or length <= CHUNK_MAX_BYTES else None
+        first = quick.read(start, start + length, may_block=False)
         if first is None or len(first) == length:
             return first
         return BlobReader(self.calls, ref, start, length, quick=quick, first=first)

@@ -211,6 +211,10 @@ class _DiskThreads:
     def backlog(self) -> int:
         return len(self._jobs)
 
+    @property
+    def is_busy(self) -> bool:
+        return len(self._idle) < self._count
+
     def put(self, job: Callable[[], object]) -> None:
         with self._lock:
             if self._idle:

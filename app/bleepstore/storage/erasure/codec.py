@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from pyeclib.ec_iface import ECDriver
 
 ALGORITHM: Final = "isa_l_rs_cauchy"  # part of the stored format
-RETAINED_BYTES: Final = 6 << 20
+RETAINED_BYTES: Final = 24 << 20
 HEADERS_CACHED: Final = 16  # combinations of code and block length
 FACTORS_CACHED: Final = 1_024  # combinations of sources and a rebuilt position
 

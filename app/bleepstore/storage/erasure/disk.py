@@ -103,20 +103,36 @@ class FragmentWriter(ABC):
         """Release the writer, and remove the fragment unless it was committed. Never raises."""
 
 
+class CachedFragment(ABC):
+    """An open fragment, which is read without blocking. Its file is closed when the last reference is dropped."""
+
+    fragment: Fragment
+
+    @abstractmethod
+    def read(self, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
+        """Return what `Disk.read` would, or None if the read would block or fail."""
+
+    @abstractmethod
+    def read_into(self, first_block: int, buffers: Sequence[memoryview]) -> bool:
+        """Fill one buffer, which must end with a block, or a buffer for each block. Return whether that succeeded."""
+
+
 class StartedRead(ABC):
-    """A request that is on its way to another node. The caller must call either `finish` or `abandon`."""
+    """A request that is on its way to another node. Dropping it before the last answer closes its connection."""
+
+    has_more: bool  # whether another answer is due
 
     @abstractmethod
     def is_answered(self, until_s: float) -> bool:
-        """Wait for the answer to begin, at most until that monotonic time. This does not block the hub."""
+        """Wait for the first answer to begin, at most until that monotonic time. This does not block the hub."""
 
     @abstractmethod
-    def finish(self, wait_max_s: float) -> tuple[Fragment, bytes] | None:
-        """Return what `Disk.read` would, or None for any failure. This does not block the hub."""
+    def take(self, wait_max_s: float) -> tuple[Fragment, bytes] | None:
+        """Return the next answer, as `Disk.read` would, or None for any failure. This does not block the hub."""
 
     @abstractmethod
     def abandon(self, disk: Disk) -> None:
-        """Wait for the answer, and drop it."""
+        """Wait for the next answer, and drop it."""
 
 
 class Disk(ABC):
@@ -141,21 +157,20 @@ class Disk(ABC):
         The result has fewer blocks if the fragment ends earlier. Raises: FragmentMissing, FragmentDamaged.
         """
 
-    def read_at_once(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
-        """Read like `read`, but return None if the read would block or fail. The caller then uses `read`."""
+    def open_at_once(self, ref: BlobRef, code: Code) -> CachedFragment | None:
+        """Open a fragment, or return None if that would block or fail. The caller then uses `read`."""
         return None
 
-    def read_at_once_into(
-        self, ref: BlobRef, expected: Fragment, first_block: int, blocks: memoryview | Sequence[memoryview]
-    ) -> bool:
-        """Like `read_at_once`, but fill one buffer, which must end with a block, or a buffer for each block.
+    def read_at_once(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
+        """Read like `read`, but return None if the read would block or fail."""
+        cached = self.open_at_once(ref, code)
+        return cached.read(first_block, count) if cached else None
 
-        Return whether that succeeded. It does not if the fragment differs from `expected`.
+    def start_read(self, ref: BlobRef, code: Code, first_block: int, count: int, end_block: int) -> StartedRead | None:
+        """Ask another node for what `read` returns, unless that needs a new connection. This does not block the hub.
+
+        The node may go on with further answers of `count` blocks, as far as `end_block`.
         """
-        return False
-
-    def start_read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> StartedRead | None:
-        """Ask another node for what `read` returns, unless that needs a new connection. This does not block the hub."""
         return None
 
     @abstractmethod

@@ -68,7 +68,7 @@ class FanOut:
                 self.failures[member] = result
                 del self.targets[member]
                 self._drop(member)
-        if not self._is_enough(self.targets):
+        if (self.failures or not self.targets) and not self._is_enough(self.targets):
             raise too_few_disks(self.failures.values())
         return successes(results)
 

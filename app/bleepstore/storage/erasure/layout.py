@@ -65,6 +65,9 @@ class Member:
     path: str  # for operators: where the disk was mounted when it was added
     size_bytes: int = 0  # the capacity when the disk was added or rebalanced; a larger disk belongs to more sets
 
+    def __hash__(self) -> int:
+        return hash(self.id)
+
     @property
     def name(self) -> str:
         """How messages refer to the disk."""
@@ -114,7 +117,7 @@ class Layout:
 
     def disks_of(self, set_number: int) -> tuple[Member, ...]:
         """Return the disks of a set, in the order of their fragments."""
-        return tuple(self.disks[index] for index in self.sets[set_number])
+        return tuple(map(self.disks.__getitem__, self.sets[set_number]))
 
     def domain(self, disk: Member) -> str:
         """Return a disk's failure domain: its node if the pool has several nodes, otherwise the disk itself."""

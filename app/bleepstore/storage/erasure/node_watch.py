@@ -7,29 +7,29 @@ none of them calls a disk. Without the probes, they would afterwards wait a seco
 from __future__ import annotations
 
 import threading
-from functools import partial
+from operator import methodcaller
 from typing import Final
 
 from bleepstore.runtime.may_hang import Job
+from bleepstore.storage.erasure.calls import DiskCalls
 from bleepstore.storage.erasure.layout import Member
-from bleepstore.storage.erasure.pool import Pool
 
-PROBE_EVERY_S: Final = 0.5
-ROUNDS_MAX: Final = 120  # after the last write, so that an idle process does nothing
+ROUND_S: Final = 0.25  # a disk is probed after a whole round without a call, and so every other round
+ROUNDS_MAX: Final = 240  # after the last write, so that an idle process does nothing
 
 
 class NodeWatch:
     """Thread-safe. No method blocks."""
 
-    def __init__(self, pool: Pool) -> None:
-        self._pool = pool
+    def __init__(self, calls: DiskCalls) -> None:
+        self._calls = calls
         self._rounds_left = 0
         self._loop = Job(self._run)
         self._stopped = threading.Event()
 
     def extend(self) -> None:
         """Keep probing for ROUNDS_MAX rounds from now. On one machine, do nothing."""
-        if self._pool.node:
+        if self._calls.pool.node:
             self._rounds_left = ROUNDS_MAX
             if not self._loop.is_running:
                 self._stopped.clear()
@@ -39,11 +39,12 @@ class NodeWatch:
         self._stopped.set()
 
     def _run(self) -> None:
-        pool, probes = self._pool, dict[Member, Job]()
-        while self._rounds_left > 0 and not self._stopped.wait(PROBE_EVERY_S):
+        calls, pool, seen = self._calls, self._calls.pool, dict[Member, int]()
+        while self._rounds_left > 0 and not self._stopped.wait(ROUND_S):
             self._rounds_left -= 1
             for member in pool.layout.disks:
-                if member.node != pool.node and pool.is_up(member):  # the pool itself probes a disk that is down
-                    probe = probes.setdefault(member, Job(partial(pool.probe, member)))
-                    if not probe.is_running:
-                        probe.request()
+                if member.node != pool.node:
+                    threads = calls.threads_of(member)
+                    before, seen[member] = seen.get(member), threads.completed
+                    if before == seen[member] and not threads.is_busy:
+                        calls.post(member, methodcaller("state"))  # the pool itself probes a disk that is down

@@ -92,9 +92,12 @@ def survives_loss(layout: Layout, code: Code, positions: Mapping[Member, int]) -
     """
     sample = layout.disks_of(0)  # if any set spans several nodes, all do
     are_nodes = len({disk.node for disk in sample}) > 1
-    held = [(disk.node if are_nodes else disk.id, position) for disk, position in positions.items()]
-    losses = {None, *(domain for domain, _ in held if len(sample) > 1)}
-    return all(len({position for domain, position in held if domain != lost}) >= code.data for lost in losses)
+    only_in: dict[int, str | None] = {}  # the domain that has each position, or None if several have it
+    for disk, position in positions.items():
+        domain = disk.node if are_nodes else disk.id
+        only_in[position] = domain if only_in.get(position, domain) == domain else None
+    exposed = [domain for domain in only_in.values() if domain is not None and len(sample) > 1]
+    return len(only_in) - max(map(exposed.count, exposed), default=0) >= code.data
 
 
 def survives_zone_loss(layout: Layout, code: Code, disks: Collection[Member]) -> bool:

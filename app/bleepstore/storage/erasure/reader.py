@@ -3,8 +3,8 @@
 The reader works through *windows*. A window is either several whole stripes, or the part of one stripe that the range
 covers. While all disks work, the reader fetches only the data blocks of the window, or local parity in their place.
 
-Between two chunks, the reader holds no thread and no open file. It can therefore continue from other fragments if the
-healer moves or re-encodes the blob.
+Between two chunks, the reader holds no thread and depends on no open file. It can therefore continue from other
+fragments if the healer moves or re-encodes the blob.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class BlobReader(Iterator[bytes]):
     If `sources` is given, the reader uses only those fragments. Otherwise it starts with the disks that the layout
     names, searches all disks if those do not suffice, and records a blob that needs healing in the pending lists.
 
-    A `quick` reader is used until it first fails. `first` is a chunk that it has already read.
+    A `quick` reader gets the first try at each chunk. `first` is a chunk that it has already read.
 
     The constructor and the iteration raise:
 
@@ -104,16 +104,18 @@ class BlobReader(Iterator[bytes]):
         return chunk or self._read()
 
     def next_at_once(self) -> bytes | None:
-        """Return the next chunk, or b"" at the end, unless that needs another node or a thread."""
+        """Return the next chunk, or b"" at the end, unless that needs a thread."""
         if self._first or self._at == self._end:
             return next(self, b"")
-        return self._read_quickly() if self._quick and self._quick.is_local else None
+        return self._read_quickly(may_block=False)
 
-    def _read_quickly(self) -> bytes | None:
-        if self._quick and (chunk := self._quick.read(self._at, None if self._end == UNKNOWN else self._end)):
-            return self._took(chunk)
-        self._quick = None
-        return None
+    def close(self) -> None:
+        self._quick = None  # and with it, its files and connections
+
+    def _read_quickly(self, *, may_block: bool) -> bytes | None:
+        end = None if self._end == UNKNOWN else self._end
+        chunk = self._quick and self._quick.read(self._at, end, may_block=may_block)
+        return self._took(chunk) if chunk else None
 
     def _took(self, chunk: bytes) -> bytes:
         if self._quick and self._quick.blob_bytes is not None:
@@ -129,7 +131,7 @@ class BlobReader(Iterator[bytes]):
 
     def _read(self) -> bytes:
         """Return the next chunk, from the fragments of any code that has enough of them."""
-        if (chunk := self._read_quickly()) is not None:
+        if (chunk := self._read_quickly(may_block=True)) is not None:
             return chunk
         for searches in range(SEARCHES_MAX + 1):
             if searches and self._given is None:

@@ -10,12 +10,13 @@ from typing import Final, NamedTuple
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.base import RoomWriter
-from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
+from bleepstore.storage.buffers import BUFFER_BYTES
 from bleepstore.storage.erasure.calls import DiskCalls, successes
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
 from bleepstore.storage.erasure.fan_out import FanOut, Targets, too_few_disks
 from bleepstore.storage.erasure.layout import Layout, Member, set_of
 from bleepstore.storage.erasure.placement import survives_loss, survives_zone_loss
+from bleepstore.storage.erasure.write_buffers import WriteBuffers
 
 ATTEMPTS_MAX: Final = 3  # each attempt to begin a blob leaves out the disks that failed in the earlier ones
 PENDING_COPIES_MIN: Final = 2
@@ -64,7 +65,7 @@ class ErasureWriter(RoomWriter):
     with other disks or with copies. A blob that fits in the buffer therefore never fails because of one disk.
     """
 
-    def __init__(self, calls: DiskCalls, buffers: Buffers, ref: BlobRef | None, size_hint: int | None) -> None:
+    def __init__(self, calls: DiskCalls, buffers: WriteBuffers, ref: BlobRef | None, size_hint: int | None) -> None:
         """Raises: SlowDown or ServiceUnavailable if the blob cannot be stored safely."""
         self._calls = calls
         self._buffers = buffers
@@ -87,7 +88,8 @@ class ErasureWriter(RoomWriter):
         if self._is_closed:
             raise ValueError("this writer is closed")
         if self._buffer is None:
-            self._buffer = self._buffers.take()
+            self._buffer = self._buffers.take(self._size_hint)
+            self._capacity_bytes = len(self._buffer) - len(self._buffer) % self._stripe_bytes
             self._buffered_bytes = len(self._remainder)
             self._buffer[: self._buffered_bytes], self._remainder = self._remainder, b""
         return self._buffer[self._buffered_bytes : self._capacity_bytes]
@@ -103,7 +105,7 @@ class ErasureWriter(RoomWriter):
 
     def pause(self) -> None:
         """Release the buffer if it is empty or if buffers are scarce."""
-        if self._buffer is not None and (not self._buffered_bytes or self._buffers.are_scarce):
+        if self._buffer is not None and (not self._buffered_bytes or self._buffers.ordinary.are_scarce):
             self._flush()
             self._remainder = bytes(self._buffer[: self._buffered_bytes])
             self._give_back()

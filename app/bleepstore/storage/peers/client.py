@@ -190,7 +190,7 @@ class Channel:
                 raise error_received if isinstance(error_received, PeerRejected) else BadMessage(str(error_received))
         except (OSError, PeerRejected) as error:
             raise self._failure(error) from error
-        self.unanswered -= 1
+        self.unanswered -= wire.CONTINUES not in fields
         if error_received:
             raise error_received
         return fields, data

@@ -11,7 +11,7 @@ import socket
 import ssl
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from logging import getLogger
 from typing import Final, Protocol
@@ -29,6 +29,7 @@ CONNECTIONS_MAX: Final = 2_048
 HANDSHAKES_MAX: Final = 256  # connections that have not authenticated yet; a further one displaces the oldest
 HANDSHAKE_MAX_S: Final = 5.0
 TRANSFER_MAX_S: Final = 60.0  # to receive a request's body, or to send a response
+STALL_MAX_S: Final = 1.0  # to send a response that another follows, so that a slow reader cannot keep the thread
 IDLE_MAX_S: Final = 120.0
 UPLOAD_IDLE_MAX_S: Final = 6 * 3_600.0  # an upload advances at the pace of its S3 client
 HEARTBEAT_EVERY_S: Final = 0.4
@@ -58,6 +59,7 @@ class Session:
 
 
 DataHandler = Callable[[Fields, memoryview, Session], tuple[Fields, Sequence[Chunk]]]
+StreamHandler = Callable[[Fields, memoryview, Session], Iterator[tuple[Fields, Sequence[Chunk]]]]
 
 
 class PeerServer:
@@ -66,7 +68,7 @@ class PeerServer:
     def __init__(self, config: Config, identity: Callable[[], Identity]) -> None:
         self._config = config
         self._identity = identity
-        self._routes: dict[str, tuple[DataHandler, tuple[type[Exception], ...]]] = {}
+        self._routes: dict[str, tuple[StreamHandler, tuple[type[Exception], ...]]] = {}
         self._tls: ssl.SSLContext | None = None
         self._listener: socket.socket | None = None
         self._threads: list[threading.Thread] = []
@@ -86,6 +88,10 @@ class PeerServer:
 
     def data_route(self, name: str, handler: DataHandler, errors: ErrorClasses = ()) -> None:
         """Serve a call that carries bytes besides its fields. The request's bytes are valid only during the call."""
+        self.stream_route(name, lambda *request: iter([handler(*request)]), errors)
+
+    def stream_route(self, name: str, handler: StreamHandler, errors: ErrorClasses = ()) -> None:
+        """Serve a call with several responses. The first without the field CONTINUES is the last, as is an error."""
         self._routes[name] = handler, (S3Error, UnknownRoute, *errors)
 
     def start(self) -> None:
@@ -202,30 +208,36 @@ class PeerServer:
             data = buffer[: head.data_bytes]
             fields = messages.read_body_into(head, data, connection.beat_if_due)
             handshake.check_cluster(self._identity(), caller)  # this node may have joined a cluster meanwhile
-            connection.begin_work()
-            response = self._handle(name, fields, data, session, connection.host)
-            connection.end_work()
-            try:
-                messages.send(*response)
-            except (ValueError, TypeError) as error:
-                messages.send(wire.ERROR, describe(error))
+            responses, has_more = self._handle(name, fields, data, session, connection.host), True
+            while has_more:
+                connection.begin_work()
+                response = next(responses)
+                has_more = wire.CONTINUES in response[1]
+                connection.end_work(STALL_MAX_S if has_more else TRANSFER_MAX_S)
+                try:
+                    messages.send(*response)
+                except (ValueError, TypeError) as error:
+                    messages.send(wire.ERROR, describe(error))
+                    return
         finally:
             if head.data_bytes:
                 self._buffers.give_back(buffer)
 
     def _handle(
         self, name: str, fields: Fields, data: memoryview, session: Session, host: str
-    ) -> tuple[bytes, Fields, Sequence[Chunk]]:
+    ) -> Iterator[tuple[bytes, Fields, Sequence[Chunk]]]:
         if name not in self._routes:
             message = f"Node {self._identity().node} has no route {name!r}. It may run an older release: upgrade it."
-            return wire.ERROR, describe(UnknownRoute(message)), ()
+            yield wire.ERROR, describe(UnknownRoute(message)), ()
+            return
         handler, expected = self._routes[name]
         try:
-            return wire.OK, *handler(fields, data, session)
+            for response in handler(fields, data, session):
+                yield wire.OK, *response
         except Exception as error:
             if not isinstance(error, expected):
                 self._warn("peer.call_failed", name, host, repr(error), error)
-            return wire.ERROR, describe(error), ()
+            yield wire.ERROR, describe(error), ()
 
     def _warn(self, event: str, reason: str, host: str, detail: str, error: Exception | None = None) -> None:
         """Log a warning, at most once every LOG_EVERY_S for each event and reason. Peers cannot choose the reason."""
@@ -277,9 +289,9 @@ class _Connection:
     def begin_work(self) -> None:
         self._is_working = True
 
-    def end_work(self) -> None:
+    def end_work(self, send_max_s: float) -> None:
         with self._lock:
-            self.allow(TRANSFER_MAX_S)
+            self.allow(send_max_s)
             self._is_working = False
 
     def beat_if_due(self) -> None:

@@ -38,8 +38,10 @@ HANDSHAKE_MAX_BYTES: Final = 4 << 10  # the fields of a message before authentic
 OK: Final = b"HTTP/1.1 200 OK"
 ERROR: Final = b"HTTP/1.1 500 Error"
 HEARTBEAT: Final = b"HTTP/1.1 102 Processing"
+CONTINUES: Final = "continues"  # a field of each response that is not the last one to its request
 
 _JOIN_MAX_BYTES: Final = 1 << 17  # copying this much is cheaper than another system call and hand-over of the GIL
+_RECORD_BYTES: Final = 1 << 14  # of TLS
 _CORKED_ABOVE_BYTES: Final = 1 << 15
 _CHUNKS_MAX: Final = 64  # more chunks than this are joined too
 _NOT_READY: Final = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
@@ -121,7 +123,7 @@ class Wire:
         if silence_max_s is not None:
             connected.setblocking(False)
         self.stream = _Stream(connected, silence_max_s)
-        self._reader = io.BufferedReader(self.stream)
+        self._reader = io.BufferedReader(self.stream, _RECORD_BYTES)  # longer reads bypass the buffer
 
     def close(self) -> None:
         with suppress(OSError):

@@ -87,7 +87,7 @@ def test_a_range_of_a_large_fragment_needs_little_of_its_table(monkeypatch: pyte
     monkeypatch.setattr(fragment, "_TAIL_BYTES", fragment.FOOTER_BYTES + 4)
     monkeypatch.setattr(os, "pread", lambda fd, length, start: lengths.append(length) or pread(fd, length, start))
     assert read_file(stored, first_block=3, count=1)[1] == bytes(BLOCK_BYTES)
-    assert lengths == [fragment.FOOTER_BYTES + 4, 4, BLOCK_BYTES]
+    assert lengths == [fragment.FOOTER_BYTES + 4, BLOCK_BYTES, 4]
 
 
 @given(st.integers(0, 1 << 24), st.integers(-5, 5))

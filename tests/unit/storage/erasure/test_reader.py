@@ -103,8 +103,7 @@ def blocks_read(array: Array, ref: BlobRef) -> Iterator[list[tuple[int, int]]]:
 
     with pytest.MonkeyPatch.context() as patch:
         for disk in map(array.pool.disk, array.holders(ref)):
-            patch.setattr(disk, "read_at_once", lambda *args: None)
-            patch.setattr(disk, "read_at_once_into", lambda *args: False)
+            patch.setattr(disk, "open_at_once", lambda *args: None)
             patch.setattr(disk, "read", recording(disk.read))
         yield seen
 

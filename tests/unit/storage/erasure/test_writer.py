@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import threading
 from dataclasses import replace
+from random import Random
 
 import pytest
 
 from bleepstore.domain.errors import ServiceUnavailable, SlowDown
 from bleepstore.domain.types import Health
+from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.storage.buffers import BUFFER_BYTES, SCARCE_ABOVE
 from bleepstore.storage.erasure import calls, placement
 from bleepstore.storage.erasure.calls import Batch, DiskCalls
@@ -16,6 +18,7 @@ from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.disk import DiskUnavailable
 from bleepstore.storage.erasure.fan_out import write_fragments
 from bleepstore.storage.erasure.layout import Member, Node
+from bleepstore.storage.erasure.write_buffers import DOUBLE_BYTES, DOUBLES_MAX, EXTRA_BYTES
 from bleepstore.storage.erasure.writer import plan_for
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, put, read_all
 from tests.support.erasure import Array, Arrays
@@ -183,13 +186,39 @@ def test_paused_uploads_give_up_their_buffers(arrays: Arrays) -> None:
     for writer in writers:
         writer.write(content)
         writer.pause()
-    assert array.storage._buffers.lent == SCARCE_ABOVE
+    assert array.storage._buffers.ordinary.lent == SCARCE_ABOVE
     writers[-1].write(SHORT)
     assert read_all(array.storage.read(writers[-1].commit())) == content + SHORT
     assert read_all(array.storage.read(writers[-2].commit())) == content
     for writer in writers:
         writer.discard()
     assert eventually(lambda: has_no_temporary_files(array))
+
+
+def test_a_few_large_uploads_get_larger_buffers_which_count_against_the_memory_for_transfers(arrays: Arrays) -> None:
+    storage, used_bytes = arrays(3, 1).storage, BUDGET.used_bytes()
+    content = Random(1).randbytes(2 * DOUBLE_BYTES + 5)
+    writers = [storage.create(len(content)) for _ in range(DOUBLES_MAX + 1)]
+    assert [len(writer.room()) > BUFFER_BYTES for writer in writers] == [True] * DOUBLES_MAX + [False]
+    assert BUDGET.used_bytes() == used_bytes + DOUBLES_MAX * EXTRA_BYTES
+    writers[0].discard()
+    for writer in writers[1:]:
+        writer.write(content)
+        assert read_all(storage.read(writer.commit())) == content
+    assert BUDGET.used_bytes() == used_bytes
+
+
+def test_a_large_upload_goes_on_with_an_ordinary_buffer_once_memory_is_tight(
+    arrays: Arrays, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    storage, content = arrays(2, 1).storage, Random(2).randbytes(2 * DOUBLE_BYTES)
+    with storage.create(len(content)) as writer:
+        writer.write(content[: DOUBLE_BYTES - 5])
+        monkeypatch.setattr(BUDGET, "limit_bytes", 1)
+        writer.pause()
+        assert len(writer.room()) < BUFFER_BYTES
+        writer.write(content[DOUBLE_BYTES - 5 :])
+        assert read_all(storage.read(writer.commit())) == content
 
 
 def test_no_fragment_is_committed_if_its_source_ends_early(arrays: Arrays) -> None:

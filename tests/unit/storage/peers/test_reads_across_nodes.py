@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -10,13 +11,16 @@ from random import Random
 import pytest
 
 from bleepstore.domain.types import BlobRef
+from bleepstore.runtime.transfer_memory import SEND_QUEUES
 from bleepstore.storage.erasure import calls, placement, quick_reader
 from bleepstore.storage.erasure.backend import ErasureStorage
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.disks.remote import RemoteDisks
 from bleepstore.storage.erasure.layout import Node
 from bleepstore.storage.erasure.pool import Pool
+from bleepstore.storage.peers import server
 from bleepstore.storage.peers.handshake import Identity
+from bleepstore.storage.peers.wire import CONTINUES, request_line
 from tests.contract.storage_contract import read_all
 from tests.support.damage import flip
 from tests.support.erasure import lift_timeouts
@@ -80,14 +84,12 @@ def nodes(tmp_path: Path, node_dir: Path, monkeypatch: pytest.MonkeyPatch) -> It
 
 
 @pytest.mark.parametrize("own_position", [1, 3], ids=["data", "parity"])
-@pytest.mark.parametrize(("size_bytes", "writes", "reads"), [(256 * KIB, 1, 1), (300_001, 1, 1), (8 * MIB, 10, 8)])
+@pytest.mark.parametrize(("size_bytes", "writes", "reads"), [(256 * KIB, 1, 1), (300_001, 1, 1), (8 * MIB, 6, 1)])
 def test_a_blob_is_read_from_one_other_node_whichever_fragment_is_local(
     nodes: Nodes, own_position: int, size_bytes: int, writes: int, reads: int
 ) -> None:
     ref, storage = nodes.put(CONTENT[:size_bytes], own_position), nodes.storage
-    body = storage.read_at_once(ref, 0, size_bytes)
-    assert (body is None) == (size_bytes > MIB)
-    assert read_all(body or storage.read(ref, 0, size_bytes)) == CONTENT[:size_bytes]
+    assert read_all(storage.read_at_once(ref, 0, size_bytes)) == CONTENT[:size_bytes]
     assert (nodes.requests("disk.write"), nodes.requests("disk.read")) == ([writes] * 3, [0, 0, reads])
 
 
@@ -126,3 +128,79 @@ def test_a_silent_node_is_left_to_the_threads_of_its_disk(nodes: Nodes, monkeypa
         ),
     )
     assert read_all(nodes.storage.read(ref, 0, 256 * KIB)) == CONTENT[: 256 * KIB]
+
+
+@pytest.mark.parametrize("own_position", range(4))
+def test_any_long_range_is_read_with_one_request_for_each_span(
+    nodes: Nodes, own_position: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(quick_reader, "SPAN_BYTES", 2 * MIB)
+    random, size_bytes = Random(own_position), 5 * MIB + 70_001
+    ref = nodes.put(CONTENT[:size_bytes], own_position)
+    assert read_all(nodes.storage.read(ref, 0, size_bytes)) == CONTENT[:size_bytes]
+    assert sum(nodes.requests("disk.read")) == 3
+    points = [0, size_bytes, *range(MIB - 1, size_bytes, MIB + 1), *random.sample(range(size_bytes), 8)]
+    for start, end in (sorted(random.sample(points, 2)) for _ in range(15)):
+        assert read_all(nodes.storage.read(ref, start, end - start)) == CONTENT[start:end]
+    assert [relay.connections for relay in nodes.relays.values()] == [1, 1, 1]
+
+
+def test_a_local_fragment_outside_the_page_cache_does_not_end_the_stream(
+    nodes: Nodes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ref = nodes.put(CONTENT, 3)
+    monkeypatch.setattr(nodes.storage.pool.local_disks()[0], "open_at_once", lambda *_: None)
+    assert nodes.storage.read_at_once(ref, 0, len(CONTENT)) is None
+    assert read_all(nodes.storage.read(ref)) == CONTENT
+    assert nodes.requests("disk.read") == [0, 0, 1]
+
+
+@pytest.mark.parametrize("is_local", [True, False])
+def test_damage_in_a_stream_is_read_around_and_reported(nodes: Nodes, is_local: bool) -> None:
+    ref = nodes.put(CONTENT, 3)
+    flip(nodes.file(CALLER.node if is_local else nodes.first_holder(ref), ref), 2 * MIB + 7)
+    assert read_all(nodes.storage.read(ref)) == CONTENT
+    assert eventually(lambda: list(nodes.root.glob(f"*/pending/*/{ref}")))
+
+
+def test_a_download_outlives_the_connection_of_its_stream(nodes: Nodes) -> None:
+    ref = nodes.put(CONTENT, 3)
+    relay = nodes.relays[nodes.first_holder(ref)]
+    limit_bytes = len(relay.responses) + 2 * MIB
+    relay.on_response = lambda chunk: None if relay.connections == 1 and len(relay.responses) > limit_bytes else chunk
+    assert read_all(nodes.storage.read(ref)) == CONTENT
+    assert relay.connections == 2
+
+
+def test_only_a_few_downloads_hold_a_stream_and_a_closed_one_makes_room(
+    nodes: Nodes, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(quick_reader, "LONG_SPANS_MAX", 1)
+    ref, storage, queued_bytes = nodes.put(CONTENT, 3), nodes.storage, SEND_QUEUES.used_bytes()
+    paused = storage.read(ref)
+    assert SEND_QUEUES.used_bytes() == queued_bytes + 4 * MIB
+    assert read_all(storage.read(ref)) == CONTENT
+    assert sum(nodes.requests("disk.read")) == 1 + 8
+    paused.close()
+    assert SEND_QUEUES.used_bytes() == queued_bytes
+    assert read_all(storage.read(ref)) == CONTENT
+    assert sum(nodes.requests("disk.read")) == 1 + 8 + 1
+
+
+def test_a_caller_that_stops_reading_a_stream_does_not_keep_the_nodes_thread(
+    plain: Listener, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(server, "STALL_MAX_S", 0)
+    monkeypatch.setattr(server, "TRANSFER_MAX_S", NEVER_S)
+    ended = threading.Event()
+
+    def endless(*_):
+        try:
+            while True:
+                yield {CONTINUES: True}, [CONTENT[:MIB]]
+        finally:
+            ended.set()
+
+    plain.server.stream_route("endless", endless)
+    plain.authenticated().send(request_line("endless"), {})
+    assert eventually(ended.is_set)

@@ -17,7 +17,7 @@ from __future__ import annotations
 import io
 import os
 import struct
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from bleepstore.domain.digests import combine_function, crc_function
@@ -47,15 +47,12 @@ class Trailer:
         self._size_bytes = 0
 
     def update(self, chunk: bytes | memoryview) -> None:
-        crc32c, start = isa_l.crc32c_of(memoryview(chunk)), 0
-        while start < len(chunk):
-            end = min(len(chunk), start + BLOCK_BYTES - self._size_bytes % BLOCK_BYTES)
-            self._crc = crc32c(start, end, self._crc)
-            self._size_bytes += end - start
-            start = end
-            if self._size_bytes % BLOCK_BYTES == 0:
-                self._table += self._crc.to_bytes(_CRC_BYTES)
-                self._crc = self._seed ^ (self._size_bytes // BLOCK_BYTES)
+        crc32c, start, size_bytes, crc = isa_l.crc32c_of(memoryview(chunk)), 0, self._size_bytes, self._crc
+        for end in range(BLOCK_BYTES - size_bytes % BLOCK_BYTES, len(chunk) + 1, BLOCK_BYTES):
+            self._table += crc32c(start, end, crc).to_bytes(_CRC_BYTES)
+            start, crc = end, self._seed ^ ((size_bytes + end) // BLOCK_BYTES)
+        self._crc = crc32c(start, len(chunk), crc) if start < len(chunk) else crc
+        self._size_bytes += len(chunk)
 
     def finish(self, blob_bytes: int) -> bytes:
         """Return the table and the footer. Raises: ValueError if the fragment's size does not suit `blob_bytes`."""
@@ -66,48 +63,61 @@ class Trailer:
         return b"".join((self._table, last, fields, self._crc32c(fields, 0).to_bytes(_CRC_BYTES)))
 
 
-def read(
-    fd: int, ref: BlobRef, code: Code, first_block: int, count: int, *, may_block: bool = True
-) -> tuple[Fragment, bytes]:
-    """Return the description of the fragment in an open file, and up to `count` of its blocks, verified.
+class Reader:
+    """Reads verified blocks from an open file, which the caller closes.
 
-    If `may_block` is false, a read that the page cache cannot serve raises OSError.
-
-    Raises: FragmentDamaged, OSError; DiskUnavailable if a newer release wrote the fragment.
+    If `may_block` is false, a read that the page cache cannot serve raises OSError. The constructor and the methods
+    also raise FragmentDamaged, and DiskUnavailable if a newer release wrote the fragment.
     """
-    fragment, fetch = _open(fd, ref, code, _read_exactly if may_block else _read_cached)
-    table_start = code.fragment_bytes(fragment.blob_bytes)
-    count = min(count, code.blocks(fragment.blob_bytes) - first_block)
-    if count <= 0:
-        return fragment, b""
-    table = fetch(table_start + first_block * _CRC_BYTES, count * _CRC_BYTES)
-    start = first_block * BLOCK_BYTES
-    blocks = fetch(start, min(count * BLOCK_BYTES, table_start - start))
-    _verify([memoryview(blocks)], table, _seed(ref, code, fragment.position), first_block)
-    return fragment, blocks
 
+    def __init__(self, fd: int, ref: BlobRef, code: Code, *, may_block: bool = True) -> None:
+        self._fd, self._read_at = fd, _read_exactly if may_block else _read_cached
+        size_bytes = os.fstat(fd).st_size
+        self._tail_start = max(0, size_bytes - _TAIL_BYTES)
+        self._tail = self._read_at(fd, self._tail_start, size_bytes - self._tail_start)
+        self.fragment = _parse_footer(self._tail[-FOOTER_BYTES:], ref, code)
+        self._table_start = code.fragment_bytes(self.fragment.blob_bytes)
+        if size_bytes != (expected_bytes := file_bytes(self._table_start)):
+            raise FragmentDamaged(f"the file has {size_bytes} bytes instead of {expected_bytes}")
+        self._seed = _seed(ref, code, self.fragment.position)
 
-def read_into(
-    fd: int, ref: BlobRef, expected: Fragment, first_block: int, blocks: memoryview | Sequence[memoryview]
-) -> bool:
-    """Fill one buffer, or one for each block, from the page cache. Return whether that gave verified blocks.
+    def read(self, first_block: int, count: int) -> tuple[Fragment, bytes]:
+        """Return the fragment's description, and up to `count` of its blocks."""
+        start = first_block * BLOCK_BYTES
+        size_bytes = min(count * BLOCK_BYTES, self._table_start - start)
+        if size_bytes <= 0:
+            return self.fragment, b""
+        blocks = self._fetch(start, size_bytes)
+        self._verify([memoryview(blocks)], first_block, size_bytes)
+        return self.fragment, blocks
 
-    Raises: as `read`.
-    """
-    fragment, fetch = _open(fd, ref, expected.code, _read_cached)
-    buffers = [blocks] if isinstance(blocks, memoryview) else blocks
-    start, size_bytes = first_block * BLOCK_BYTES, sum(map(len, buffers))
-    table_start = fragment.code.fragment_bytes(fragment.blob_bytes)
-    if fragment != expected or syscalls.read_cached(fd, buffers, start) != size_bytes:
-        return False
-    table = fetch(table_start + first_block * _CRC_BYTES, COPY.blocks(size_bytes) * _CRC_BYTES)
-    seed = _seed(ref, fragment.code, fragment.position)
-    _verify(buffers, table, seed, first_block)
-    return True
+    def read_into(self, first_block: int, buffers: Sequence[memoryview]) -> None:
+        """Fill one buffer, which must end with a block, or one buffer for each block, from the page cache."""
+        size_bytes = sum(map(len, buffers))
+        if syscalls.read_cached(self._fd, buffers, first_block * BLOCK_BYTES) != size_bytes:
+            raise BlockingIOError
+        self._verify(buffers, first_block, size_bytes)
+
+    def _fetch(self, start: int, length: int) -> bytes:
+        offset = start - self._tail_start
+        return self._tail[offset : offset + length] if offset >= 0 else self._read_at(self._fd, start, length)
+
+    def _verify(self, buffers: Sequence[memoryview], first_block: int, size_bytes: int) -> None:
+        crc32c, count = crc_function("CRC32C"), -(-size_bytes // BLOCK_BYTES)
+        table = self._fetch(self._table_start + first_block * _CRC_BYTES, count * _CRC_BYTES)
+        entries = struct.unpack(f">{len(table) // _CRC_BYTES}I", table)
+        if len(buffers) != len(entries):
+            (whole,) = buffers
+            if crc32c(whole, 0) == _combined(entries, self._seed, first_block, size_bytes):
+                return
+            buffers = [whole[start : start + BLOCK_BYTES] for start in range(0, size_bytes, BLOCK_BYTES)]
+        for number, (block, expected) in enumerate(zip(buffers, entries, strict=True), first_block):
+            if crc32c(block, self._seed ^ number) != expected:
+                raise FragmentDamaged(f"block {number} does not match its checksum")
 
 
 def read_legacy(fd: int, first_block: int, count: int) -> tuple[Fragment, bytes]:
-    """Like `read`, but for a file of the `local` backend, which is a copy without a table or a footer."""
+    """Like `Reader.read`, but for a file of the `local` backend, which is a copy without a table or a footer."""
     size_bytes = os.fstat(fd).st_size
     start = min(first_block * BLOCK_BYTES, size_bytes)
     blocks = _read_exactly(fd, start, min(count * BLOCK_BYTES, size_bytes - start))
@@ -125,24 +135,6 @@ def content_bytes(size_bytes: int) -> int:
     return max(0, rest - -(-rest // (BLOCK_BYTES + _CRC_BYTES)) * _CRC_BYTES)
 
 
-def _open(
-    fd: int, ref: BlobRef, code: Code, read_at: Callable[[int, int, int], bytes]
-) -> tuple[Fragment, Callable[[int, int], bytes]]:
-    """Check the footer. Return the fragment's description, and a function that takes a start and a length to read."""
-    size_bytes = os.fstat(fd).st_size
-    tail_start = max(0, size_bytes - _TAIL_BYTES)
-    tail = read_at(fd, tail_start, size_bytes - tail_start)
-    fragment = _parse_footer(tail[-FOOTER_BYTES:], ref, code)
-    if size_bytes != (expected_bytes := file_bytes(code.fragment_bytes(fragment.blob_bytes))):
-        raise FragmentDamaged(f"the file has {size_bytes} bytes instead of {expected_bytes}")
-
-    def fetch(start: int, length: int) -> bytes:
-        offset = start - tail_start
-        return tail[offset : offset + length] if offset >= 0 else read_at(fd, start, length)
-
-    return fragment, fetch
-
-
 def _parse_footer(footer: bytes, ref: BlobRef, code: Code) -> Fragment:
     fields, crc = footer[:-_CRC_BYTES], int.from_bytes(footer[-_CRC_BYTES:])
     if len(footer) != FOOTER_BYTES or not fields.startswith(MAGIC) or crc_function("CRC32C")(fields, 0) != crc:
@@ -156,19 +148,6 @@ def _parse_footer(footer: bytes, ref: BlobRef, code: Code) -> Fragment:
     if (number, raw_ref.hex(), (data, parity)) != (FORMAT, ref, code) or position >= code.width:
         raise FragmentDamaged(f"the file holds fragment {position} of blob {raw_ref.hex()} in {data}+{parity}")
     return Fragment(code, position, blob_bytes)
-
-
-def _verify(buffers: Sequence[memoryview], table: bytes, seed: int, first_block: int) -> None:
-    """Check consecutive blocks, which are in one buffer or in one each."""
-    crc32c, entries = crc_function("CRC32C"), struct.unpack(f">{len(table) // _CRC_BYTES}I", table)
-    if len(buffers) != len(entries):
-        (whole,) = buffers
-        if crc32c(whole, 0) == _combined(entries, seed, first_block, len(whole)):
-            return
-        buffers = [whole[start : start + BLOCK_BYTES] for start in range(0, len(whole), BLOCK_BYTES)]
-    for number, (block, expected) in enumerate(zip(buffers, entries, strict=True), first_block):
-        if crc32c(block, seed ^ number) != expected:
-            raise FragmentDamaged(f"block {number} does not match its checksum")
 
 
 def _combined(entries: Sequence[int], seed: int, first_block: int, size_bytes: int) -> int:

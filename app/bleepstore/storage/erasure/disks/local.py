@@ -25,6 +25,7 @@ from bleepstore.storage.erasure.disk import (
     PAGE_MAX,
     PENDING_COUNT_MAX,
     READ_BLOCKS_MAX,
+    CachedFragment,
     Disk,
     DiskState,
     DiskUnavailable,
@@ -49,6 +50,7 @@ DELETE_MAX_S: Final = 0.2  # for one call of `delete_some`
 
 # Errors that concern one file. Linux file systems report corrupt metadata as EBADMSG or as EUCLEAN (117).
 _UNREADABLE: Final = frozenset({errno.EIO, errno.EISDIR, errno.EBADMSG, 117})
+_OBSTACLES: Final = (OSError, FragmentDamaged, DiskUnavailable)  # to a read from the page cache
 
 
 class LocalDisk(Disk):
@@ -73,6 +75,7 @@ class LocalDisk(Disk):
         self._buffers = buffers or Buffers()
         self._writes_directly = writes_directly
         self._files = DiskFiles(self.path, disk_id, monotonic)
+        self._layout_path = self._files.document_path(LAYOUT)
         self._space = files.Space(self.path, reserve_bytes, monotonic)
         self._monotonic = monotonic
         # The stamp of the layout's file, when that stamp was first seen, and the version once it may be reused.
@@ -136,15 +139,12 @@ class LocalDisk(Disk):
                 raise FragmentMissing(f"the disk has no {code} fragment of blob {ref}")
             return found
 
-    def read_at_once(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
-        return self._if_cached(ref, code, lambda fd: fragment.read(fd, ref, code, first_block, count, may_block=False))
-
-    def read_at_once_into(
-        self, ref: BlobRef, expected: Fragment, first_block: int, blocks: memoryview | Sequence[memoryview]
-    ) -> bool:
-        return bool(
-            self._if_cached(ref, expected.code, lambda fd: fragment.read_into(fd, ref, expected, first_block, blocks))
-        )
+    def open_at_once(self, ref: BlobRef, code: Code) -> CachedFragment | None:
+        fd = open_cached(self._files.fragment_path(ref, code))
+        try:
+            return None if fd is None else _Cached(fd, ref, code)
+        except _OBSTACLES:
+            return None
 
     def find(self, ref: BlobRef) -> Sequence[Fragment]:
         found, damage = [], None
@@ -252,7 +252,7 @@ class LocalDisk(Disk):
 
         A later file could have the same inode and change time, but only if it follows within a step of the timestamps.
         """
-        stamp, now_s = stamp_cached(self._files.document_path(LAYOUT)), self._monotonic()
+        stamp, now_s = stamp_cached(self._layout_path), self._monotonic()
         known, since_s, version = self._layout_seen
         if stamp is None or stamp != known:
             self._layout_seen = stamp, now_s, None
@@ -278,17 +278,6 @@ class LocalDisk(Disk):
 
     # -- files ---------------------------------------------------------------------------------------------------
 
-    def _if_cached[R](self, ref: BlobRef, code: Code, read: Callable[[int], R]) -> R | None:
-        fd = open_cached(self._files.fragment_path(ref, code))
-        if fd is None:
-            return None
-        try:
-            return read(fd)
-        except OSError, FragmentDamaged, DiskUnavailable:
-            return None
-        finally:
-            os.close(fd)
-
     def _read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
         path = self._files.fragment_path(ref, code)
         # The fragment is tried again at the end, because it may have replaced the legacy file in the meantime.
@@ -297,7 +286,7 @@ class LocalDisk(Disk):
                 fd = os.open(each, os.O_RDONLY | os.O_CLOEXEC)
                 try:
                     if each == path:
-                        return fragment.read(fd, ref, code, first_block, count)
+                        return fragment.Reader(fd, ref, code).read(first_block, count)
                     return fragment.read_legacy(fd, first_block, count)
                 finally:
                     os.close(fd)
@@ -328,6 +317,29 @@ class LocalDisk(Disk):
     def _all_pending(self) -> Iterator[str]:
         for prefix in files.names(self._files.pending):
             yield from references(os.path.join(self._files.pending, prefix), prefix)
+
+
+class _Cached(CachedFragment):
+    def __init__(self, fd: int, ref: BlobRef, code: Code) -> None:
+        self._fd = fd
+        self._reader = fragment.Reader(fd, ref, code, may_block=False)
+        self.fragment = self._reader.fragment
+
+    def __del__(self) -> None:
+        os.close(self._fd)
+
+    def read(self, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
+        try:
+            return self._reader.read(first_block, count)
+        except _OBSTACLES:
+            return None
+
+    def read_into(self, first_block: int, buffers: Sequence[memoryview]) -> bool:
+        try:
+            self._reader.read_into(first_block, buffers)
+        except _OBSTACLES:
+            return False
+        return True
 
 
 @dataclass(slots=True)

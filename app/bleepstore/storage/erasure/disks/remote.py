@@ -27,7 +27,7 @@ from bleepstore.storage.erasure.layout import Layout, Member
 from bleepstore.storage.peers.client import Channel, Peer
 from bleepstore.storage.peers.errors import PeerUnavailable, RemoteError
 from bleepstore.storage.peers.handshake import Identity
-from bleepstore.storage.peers.wire import DATA_MAX_BYTES, Chunk, Fields
+from bleepstore.storage.peers.wire import CONTINUES, DATA_MAX_BYTES, Chunk, Fields
 
 # These limits apply to a node that sends heartbeats while its disk hangs. A silent node fails much sooner.
 READ_MAX_S: Final = 15.0
@@ -45,9 +45,16 @@ class RemoteDisks:
         self._config = config
         self._own = Identity(config.cluster.node_id)
         self._peers: dict[str, Peer] = {}
+        self._disks: dict[str, tuple[Layout, RemoteDisk]] = {}  # by id, each with the layout that it was made for
 
     def disk(self, layout: Layout, member: Member) -> RemoteDisk:
         """Return a disk of the node that `layout` lists for `member`, without contacting that node."""
+        known = self._disks.get(member.id)
+        if known is None or known[0] is not layout:
+            known = self._disks[member.id] = layout, RemoteDisk(self._peer(layout, member), member.id)
+        return known[1]
+
+    def _peer(self, layout: Layout, member: Member) -> Peer:
         nodes = {node.id: node for node in layout.nodes}
         node, own = nodes[member.node], nodes.get(self._own.node)
         self._own = Identity(self._own.node, own.incarnation if own else "", layout.pool)
@@ -57,10 +64,10 @@ class RemoteDisks:
             if peer is not None:
                 peer.close()
             peer = self._peers[node.id] = Peer(self._config, node.address, lambda: self._own, expected)
-        return RemoteDisk(peer, member.id)
+        return peer
 
     def close(self) -> None:
-        peers, self._peers = self._peers, {}
+        peers, self._peers, self._disks = self._peers, {}, {}
         for peer in list(peers.values()):
             peer.close()
 
@@ -89,12 +96,12 @@ class RemoteDisk(Disk):
         found, blocks = self._call("read", fields, READ_MAX_S)
         return _fragment(found), blocks
 
-    def start_read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> StartedRead | None:
+    def start_read(self, ref: BlobRef, code: Code, first_block: int, count: int, end_block: int) -> StartedRead | None:
         channel = Channel(self._peer, DISK_ERRORS)
         fields = {"ref": ref, "code": code, "first_block": first_block, "count": count, "disk": self.id}
         with suppress(PeerUnavailable):
             if channel.take_idle():
-                channel.send("disk.read", fields)
+                channel.send("disk.read", fields | {"end_block": end_block})
                 return _StartedRead(channel)
         return None
 
@@ -159,22 +166,29 @@ class _DiskChannel(Channel):
 
 class _StartedRead(StartedRead):
     def __init__(self, channel: Channel) -> None:
+        self.has_more = True
         self._channel = channel
+
+    def __del__(self) -> None:
+        self._channel.abort()
 
     def is_answered(self, until_s: float) -> bool:
         return self._channel.is_readable(max(0.0, until_s - time.monotonic()))
 
-    def finish(self, wait_max_s: float) -> tuple[Fragment, bytes] | None:
+    def take(self, wait_max_s: float) -> tuple[Fragment, bytes] | None:
+        self.has_more = False
         try:
             found, blocks = self._channel.receive(wait_max_s, is_strict=True)
+            self.has_more = CONTINUES in found
         except (S3Error, RemoteError, ValueError, *DISK_ERRORS):
             return None
         finally:
-            self._channel.release()
+            if not self.has_more:
+                self._channel.release()
         return _fragment(found), blocks
 
     def abandon(self, disk: Disk) -> None:
-        self.finish(ABANDONED_MAX_S)
+        self.take(ABANDONED_MAX_S)
 
 
 class _Writer(FragmentWriter):

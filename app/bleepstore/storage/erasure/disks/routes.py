@@ -8,7 +8,8 @@ from __future__ import annotations
 import re
 import threading
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from typing import Final
 
@@ -27,7 +28,7 @@ from bleepstore.storage.erasure.disks.remote import DISK_ERRORS
 from bleepstore.storage.erasure.layout import SETS
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.peers.server import PeerServer, Session
-from bleepstore.storage.peers.wire import Chunk, Fields
+from bleepstore.storage.peers.wire import CONTINUES, Chunk, Fields
 
 CALLS_PER_DISK_MAX: Final = 512  # a disk that hangs must not occupy all of the server's connections
 
@@ -43,6 +44,7 @@ def add_routes(server: PeerServer, pool: Pool) -> None:
     routes = _Routes(pool)
     errors = (*DISK_ERRORS, ValueError)
     server.data_route("disk.write", routes.write, errors)
+    server.stream_route("disk.read", routes.read, errors)
     for verb, operation in _OPERATIONS.items():
         server.data_route(f"disk.{verb}", partial(routes.call, operation), errors)
 
@@ -72,18 +74,22 @@ class _Routes:
     def call(
         self, operation: Callable[[Disk, Fields, memoryview], _Response], fields: Fields, data: memoryview, _: Session
     ) -> _Response:
-        disk = self._pool.local_disk(_text(fields, "disk", _DISK_ID))
-        with self._lock:
-            if self._calls[disk.id] >= CALLS_PER_DISK_MAX:
-                raise DiskUnavailable(f"The disk {disk.id} has {CALLS_PER_DISK_MAX} unfinished operations.")
-            self._calls[disk.id] += 1
-        try:
+        with self._using(fields) as disk:
             return operation(disk, fields, data)
-        finally:
-            with self._lock:
-                self._calls[disk.id] -= 1
-                if not self._calls[disk.id]:
-                    del self._calls[disk.id]
+
+    def read(self, fields: Fields, _data: memoryview, _: Session) -> Iterator[_Response]:
+        """Answer with `count` blocks, and then with the following ones, as far as the field `end_block` if it is set."""
+        ref, code = _ref(fields), _code(fields)
+        first, count = _number(fields, "first_block"), _number(fields, "count", READ_BLOCKS_MAX)
+        end = _number(fields, "end_block") if "end_block" in fields else first + count
+        with self._using(fields) as disk:
+            cached = disk.open_at_once(ref, code) if first + count < end else None
+            while True:
+                count = max(0, min(count, end - first))
+                fragment, blocks = (cached and cached.read(first, count)) or disk.read(ref, code, first, count)
+                first += count
+                has_more = bool(blocks) and first < end
+                yield fragment._asdict() | ({CONTINUES: True} if has_more else {}), [blocks]
 
     def write(self, fields: Fields, data: memoryview, session: Session) -> _Response:
         try:
@@ -91,6 +97,21 @@ class _Routes:
         except BaseException:
             session.discard_upload()
             raise
+
+    @contextmanager
+    def _using(self, fields: Fields) -> Iterator[Disk]:
+        disk = self._pool.local_disk(_text(fields, "disk", _DISK_ID))
+        with self._lock:
+            if self._calls[disk.id] >= CALLS_PER_DISK_MAX:
+                raise DiskUnavailable(f"The disk {disk.id} has {CALLS_PER_DISK_MAX} unfinished operations.")
+            self._calls[disk.id] += 1
+        try:
+            yield disk
+        finally:
+            with self._lock:
+                self._calls[disk.id] -= 1
+                if not self._calls[disk.id]:
+                    del self._calls[disk.id]
 
 
 def _write(session: Session, disk: Disk, fields: Fields, data: memoryview) -> _Response:
@@ -115,12 +136,6 @@ def _write(session: Session, disk: Disk, fields: Fields, data: memoryview) -> _R
 
 def _state(disk: Disk, _fields: Fields, _data: memoryview) -> _Response:
     return disk.state()._asdict(), ()
-
-
-def _read(disk: Disk, fields: Fields, _data: memoryview) -> _Response:
-    first_block, count = _number(fields, "first_block"), _number(fields, "count", READ_BLOCKS_MAX)
-    fragment, blocks = disk.read(_ref(fields), _code(fields), first_block, count)
-    return fragment._asdict(), [blocks]
 
 
 def _find(disk: Disk, fields: Fields, _data: memoryview) -> _Response:
@@ -165,7 +180,6 @@ def _write_document(disk: Disk, fields: Fields, data: memoryview) -> _Response:
 
 _OPERATIONS: Final = {
     "state": _state,
-    "read": _read,
     "find": _find,
     "delete": _delete,
     "fragments": _fragments,

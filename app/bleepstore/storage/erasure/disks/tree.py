@@ -91,18 +91,11 @@ class DiskFiles(LocalDirectories):
                 raise SlowDown(f"A disk is read-only: {cause.strerror}.") from cause
             raise DiskUnavailable(error.message) from error
 
-    @contextmanager
-    def call(self, *, is_write: bool = False) -> Iterator[None]:
+    def call(self, *, is_write: bool = False) -> _Call:
         """Like `errors`, and count the call in `waiting_s`. Listings do not use this, because they may take long."""
-        token = object()
-        self._calls[token] = self._monotonic()
-        try:
-            yield
-        except OSError, ServiceUnavailable:
-            with self.errors(is_write=is_write):  # entered only now, because that costs as much as a system call
-                raise
-        finally:
-            del self._calls[token]
+        call = _Call(self, self._calls, is_write)
+        self._calls[call] = self._monotonic()
+        return call
 
     def waiting_s(self) -> float:
         now_s = self._monotonic()
@@ -181,6 +174,26 @@ class DiskFiles(LocalDirectories):
         if not DOCUMENT_NAME.fullmatch(name):
             raise ValueError(f"{name!r} is not the name of a document")
         return f"{self.root}/{DOCUMENTS}/{name}"
+
+
+class _Call:
+    """The context of `DiskFiles.call`. One made from a generator would cost as much as the system call in it."""
+
+    __slots__ = ("_calls", "_files", "_is_write")
+
+    def __init__(self, disk_files: DiskFiles, calls: dict[object, float], is_write: bool) -> None:
+        self._files, self._calls, self._is_write = disk_files, calls, is_write
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        try:
+            if isinstance(error, (OSError, ServiceUnavailable)):
+                with self._files.errors(is_write=self._is_write):
+                    raise error
+        finally:
+            del self._calls[self]
 
 
 def references(directory: str, prefix: str) -> Iterator[BlobRef]:
