@@ -56,7 +56,9 @@ class SqlIdentities(SqlWrites):
         return found[0][0] if found else None
 
     def identities(self, kind: str, after: str, limit: int) -> Sequence[tuple[str, str]]:
-        return self._opened.scan_rows(LIST_IDENTITIES, {"kind": kind, "after": after, "limit": limit})
+        # A short scan is limited in rows, and a few policies can be large.
+        read = self._opened.scan_rows if kind == "policy" else self._opened.listed_rows
+        return read(LIST_IDENTITIES, {"kind": kind, "after": after, "limit": limit})
 
     def change_identities(self, edits: Sequence[IdentityEdit]) -> bool:
         return self._commit_edits(edits)

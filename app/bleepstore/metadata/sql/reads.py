@@ -29,7 +29,7 @@ class Reads(Protocol):
         """Run a statement that may be slow because it reads many rows, and return its whole result."""
 
     def listed_rows(self, sql: str, params: Params) -> Sequence[Any]:
-        """Return all rows of a statement that lists a bucket's contents.
+        """Return all rows of a statement that lists buckets, identities or a bucket's contents.
 
         This is like `scan_rows`, but lets the engine run short listings more cheaply. For example, SQLite runs them in
         the calling thread instead of a thread pool.

@@ -47,7 +47,7 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas, SqlSweeping):
         return self._opened.look_up(bucket, key, version_id, inline)
 
     def list_buckets(self, query: BucketQuery) -> Page[Bucket]:
-        return self._opened.scan(buckets.list_buckets, query)
+        return buckets.list_buckets(self._opened.listed_rows, query)
 
     def list_current(self, query: ListQuery, *, brief: bool = False) -> Page[Any]:
         bucket_id, reader = self._id_of(query), self._opened

@@ -32,14 +32,14 @@ class ShortScans:
     def __init__(self, readers: Readers, clock_s: Callable[[], float] = time.monotonic) -> None:
         self._readers = readers
         self._clock_s = clock_s
-        self._long: dict[tuple[str, object, object], float] = {}  # (statement, bucket, prefix) -> time of abort
+        self._long: dict[tuple[str, object, object], float] = {}  # (statement, bucket or kind, prefix) -> time of abort
 
     def rows(self, sql: str, params: Params) -> list[Any] | None:
         """Run a listing query in the calling thread and return all its rows. Raises: apsw.Error.
 
         Return None if the query takes too long or the database is busy. The caller must then run it in a thread pool.
         """
-        scan_key = sql, params["bucket_id"], params["end"]
+        scan_key = sql, params.get("bucket_id") or params.get("kind"), params.get("end")
         ended_s = self._long.get(scan_key)
         if ended_s is not None and self._clock_s() - ended_s < LONG_FOR_S:
             return None
