@@ -8,6 +8,7 @@ floor      The highest position that any process has seen, in a commit or in a r
 settled    The position up to which the commits have invalidated the caches. A writer whose commit directly follows it
            changes the counters of its own keys.
 epoch      Changed by a process that meets commits whose keys it does not know. That discards every cache.
+identities An even number that rises with each change to identities, whose writer then need not wait for the polls.
 
 A commit with an unknown outcome needs no rule of its own: it is invisible until some process sees its position.
 
@@ -70,6 +71,10 @@ class MachineReads(CachedReads):
         return self.values[_FLOOR]
 
     @property
+    def identities(self) -> int:
+        return self.values[IDENTITIES_COUNTER]
+
+    @property
     def is_confirmed(self) -> bool:
         """Whether a read may rely on the floor."""
         return self._monotonic() < self._confirmed_until_s
@@ -123,6 +128,11 @@ class MachineReads(CachedReads):
         with self._locked():
             if positions[-1] > self.values[_SETTLED]:
                 self._advance(positions[-1], counters if positions[0] <= self.values[_SETTLED] + 1 else [_EPOCH])
+
+    def note_identities(self) -> None:
+        """Call this before a change to identities is acknowledged. Raises: MetadataUnavailable."""
+        with self._locked():
+            self._change([IDENTITIES_COUNTER])
 
     def _advance(self, position: int, counters: Iterable[int]) -> None:
         # The floor comes first. Otherwise a read could take the new counters, and then accept a node without the commit.

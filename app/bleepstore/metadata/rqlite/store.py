@@ -298,6 +298,18 @@ class RqliteStore(RemoteSqlStore):
         elif self._is_on_one_machine and _counters(requests) and is_shared(self._flags):
             runtime.sleep(LIFETIME_S)  # until the others ask a quorum again
 
+    def _announce_identities(self, commit: Callable[[], bool]) -> bool:
+        if self._machine is None:
+            return super()._announce_identities(commit)
+        if is_done := commit():
+            with after_commit():
+                self._machine.note_identities()
+        return is_done
+
+    def identities_generation(self) -> int:
+        # Polling still notices the commits of killed writers and of earlier releases. An odd number stays odd.
+        return super().identities_generation() + (0 if self._machine is None else self._machine.identities)
+
     def query(self, sql: str, named: Params) -> list[Any]:
         return _only(self._query_all([(sql, named)]))
 

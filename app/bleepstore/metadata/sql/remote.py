@@ -42,10 +42,10 @@ from bleepstore.metadata.sql.schema import MIGRATIONS
 from bleepstore.metadata.sql.store import SqlStore
 from bleepstore.metadata.threads import THREADS_MAX, WAIT_MAX_S
 
-# These methods of `MetadataStore` wait for a batch, and so need no thread of their own.
+# These methods of `MetadataStore` wait for a batch or for `submit`, and so need no thread of their own.
 BATCHED: Final = (
-    "abort_upload", "bucket", "create_bucket", "create_upload", "delete_bucket", "look_up", "publish", "put_document",
-    "put_part", "remove", "set_versioning", "update_version",
+    "abort_upload", "bucket", "change_identities", "create_bucket", "create_upload", "delete_bucket", "look_up",
+    "publish", "put_document", "put_part", "remove", "set_versioning", "update_version",
 )  # fmt: skip
 _FORGOTTEN_MAX: Final = 20  # each request deletes up to this many expired operations, and as many change log rows
 
@@ -228,7 +228,11 @@ class RemoteSqlStore(SqlStore):
     def change_identities(self, edits: Sequence[IdentityEdit]) -> bool:
         if edits and not any(edit.is_cached for edit in edits):
             return self._commit_edits(edits)
-        return self._watched.change(lambda: self._commit_edits(edits, Request(_COUNT_IDENTITIES, {})))
+        return self._announce_identities(lambda: self._commit_edits(edits, Request(_COUNT_IDENTITIES, {})))
+
+    def _announce_identities(self, commit: Callable[[], bool]) -> bool:
+        """Call `commit`. If that succeeds, return only when no process uses the identities that it has cached."""
+        return self._watched.change(commit)
 
     def identities_generation(self) -> int:
         return self._watched.value()

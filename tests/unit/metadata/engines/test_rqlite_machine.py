@@ -19,6 +19,7 @@ from bleepstore import runtime
 from bleepstore.config import load_config
 from bleepstore.domain.errors import BucketNotEmpty
 from bleepstore.domain.types import BucketQuery, ListQuery, Versioning
+from bleepstore.metadata import polled_generation
 from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.metadata.properties import TICKS
@@ -28,6 +29,7 @@ from bleepstore.metadata.rqlite.store import RqliteStore
 from bleepstore.metadata.sql.operations import NEWEST
 from tests.contract.metadata.scene import Scene, inline
 from tests.support.fault_proxy import Fault, answer
+from tests.support.waiting import NEVER_S, wait_until
 from tests.unit.metadata.engines.rqlite_scenes import Rig, node, rig  # noqa: F401 - fixtures
 
 pytestmark = pytest.mark.ci
@@ -162,6 +164,20 @@ def test_other_reads_need_no_quorum_and_no_query_until_the_next_commit(machine: 
     machine.rig.scene.put(bucket.name, "unannounced", inline(b"x"))
     machine.now_s += LIFETIME_S
     assert reader.bucket_quota(bucket).size_bytes == before.size_bytes + 2
+
+
+def test_a_change_to_identities_reaches_every_process_without_a_wait(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(polled_generation, "LIFETIME_S", NEVER_S)
+    monkeypatch.setattr(polled_generation, "REFRESH_S", NEVER_S)
+    reader = machine.process()
+    wait_until(lambda: not reader.identities_generation() & 1, "the only poll")
+    before = reader.identities_generation()
+    assert not machine.process().change_identities([IdentityEdit("user", "ann", "other", "text")])
+    assert reader.identities_generation() == before
+    assert machine.process().change_identities([IdentityEdit("user", "ann", None, "text")])
+    assert reader.identities_generation() == before + 2
 
 
 def test_the_sweep_always_asks_a_quorum(machine: Machine) -> None:
