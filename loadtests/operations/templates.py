@@ -31,7 +31,7 @@ from bleepstore.auth.payload_mode import UNSIGNED_PAYLOAD
 from loadtests.support import checks
 from loadtests.support.checks import StageFailed
 from loadtests.support.client import Expected
-from loadtests.support.measure import Answers, Job, run_clients
+from loadtests.support.measure import Answers, Job
 from loadtests.support.peers import Server
 from loadtests.support.prepare import Signer
 from loadtests.support.setups import BUCKET_PREFIX, Setup
@@ -114,7 +114,7 @@ class Caller:
 
     def run(self, job: Job, clients: int) -> Answers:
         """Send all of a job's requests."""
-        answers = run_clients(self.server.target, job, clients, 1, FILL_TIMEOUT_S)
+        answers = job.run_here(self.server.target, clients, FILL_TIMEOUT_S)
         if answers.errors or answers.requests != len(job.requests):
             raise StageFailed(f"{self.server.name} answered {_line(job.requests[0])} with {answers.first_error}")
         return answers

@@ -15,7 +15,7 @@ from loadtests.support.setups import Setup
 
 AIM, AIM_REDUNDANT = 1.0, 1.5  # the most CPU time, as a multiple of the peer's
 WARM_UP_CLIENTS = 8  # enough connections to reach every worker and node
-REQUESTS_MIN = 4
+REQUESTS_MIN = 2
 REQUESTS_MAX = 20_000
 PREPARATION_SHARE = 2  # a round, with its preparation, may take this multiple of its duration
 SLOW_SHARE = 4  # an operation gets no further round after this multiple of the time for all its rounds
@@ -61,7 +61,7 @@ class Timing:
         began_s = time.monotonic()
         job, names = caller.prepare(operation, count)
         with profiling(profiler, target.pids, case=f"{operation.name}-{clients}", server=caller.server.name):
-            result, answers = watched(target, lambda: caller.run(job, clients))
+            result, answers = watched(target, lambda: caller.run(job, clients), weighs=False)
         caller.finish(operation, names)
         took_s = max(answers.elapsed_s, (time.monotonic() - began_s) / PREPARATION_SHARE)
         return result, min(REQUESTS_MAX, int(count * self.duration_s / took_s))

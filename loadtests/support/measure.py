@@ -6,8 +6,10 @@ import itertools
 import multiprocessing
 import signal
 import statistics
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field
+from functools import partial
 from multiprocessing.connection import Connection
 from typing import Any, Protocol
 
@@ -51,14 +53,26 @@ class Job:
     expected: Expected | None = None
 
     def client(self, target: Target, number: int, clients: int, connections: int) -> Callable[[float], Outcome]:
+        return partial(self._run, self._load(target, connections), self._sources(target, number, clients))
+
+    def run_here(self, target: Target, connections: int, duration_s: float) -> Answers:
+        """Run all clients in this process. For a short job, a fork would take longer than the requests."""
+        with closing(self._load(target, connections)) as load:
+            return _combined([self._run(load, self._sources(target, 0, 1), duration_s)], duration_s)
+
+    def _load(self, target: Target, connections: int) -> Load:
         is_head = self.operation == "HEAD"
-        load = Load(
+        return Load(
             target, connections, is_head=is_head, reconnects=self.reconnects, chunks=self.chunks, expected=self.expected
         )
+
+    def _sources(self, target: Target, number: int, clients: int) -> list[Iterator[bytes]]:
         nodes = len(target.hosts)
         shares = [self.requests[node::nodes][number::clients] for node in range(nodes)]
-        sources = [itertools.cycle(mine or self.requests) if self.repeats else iter(mine) for mine in shares]
-        return lambda duration_s: load.run(sources, self.body, duration_s, self.turn_bytes)
+        return [itertools.cycle(mine or self.requests) if self.repeats else iter(mine) for mine in shares]
+
+    def _run(self, load: Load, sources: Sequence[Iterator[bytes]], duration_s: float) -> Outcome:
+        return load.run(sources, self.body, duration_s, self.turn_bytes)
 
 
 @dataclass(frozen=True)
@@ -135,8 +149,11 @@ def measure(target: Target, job: Work, connections: int, processes: int, duratio
     return result, list(answers.counts)
 
 
-def watched(target: Target, run: Callable[[], Answers]) -> tuple[Result, Answers]:
-    """Run the clients, and measure the resources that the server and other programs use meanwhile."""
+def watched(target: Target, run: Callable[[], Answers], *, weighs: bool = True) -> tuple[Result, Answers]:
+    """Run the clients, and measure the resources that the server and other programs use meanwhile.
+
+    Without `weighs`, the server's memory is not measured, which takes some milliseconds.
+    """
     before = Usage.of(target.pids)
     busy_s, there_s = machine_cpu_s()
     answers = run()
@@ -154,7 +171,7 @@ def watched(target: Target, run: Callable[[], Answers]) -> tuple[Result, Answers
         p99_ms=answers.p99_s * 1e3,
         server_cpu_us=None if server_s is None else server_s / total * 1e6,
         client_cpu_us=answers.cpu_s / total * 1e6,
-        pss_mb=None if target.pid is None else pss_mb(target.pids),
+        pss_mb=None if target.pid is None or not weighs else pss_mb(target.pids),
         others_share=None if server_s is None else max(0.0, busy_s - server_s - answers.cpu_s) / max(there_s, 1e-9),
         rqlited_cpu_us=used.rqlited_cpu_s / total * 1e6 or None,
         written_bytes=None if target.pid is None else used.written_bytes / total,
@@ -164,7 +181,10 @@ def watched(target: Target, run: Callable[[], Answers]) -> tuple[Result, Answers
 
 def run_clients(target: Target, work: Work, connections: int, processes: int, duration_s: float) -> Answers:
     """Run our own clients. Raises: RuntimeError if one of them dies or hangs."""
-    outcomes = _run_all(target, work, connections, processes, duration_s)
+    return _combined(_run_all(target, work, connections, processes, duration_s), duration_s)
+
+
+def _combined(outcomes: Sequence[Outcome], duration_s: float) -> Answers:
     seconds = sorted(itertools.chain.from_iterable(outcome.seconds for outcome in outcomes))
     ended_s = max(outcome.ended_s for outcome in outcomes)
     elapsed_s = ended_s - min(outcome.began_s for outcome in outcomes)
