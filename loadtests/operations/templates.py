@@ -12,7 +12,6 @@ A template may contain these names, and those that an earlier request `keeps`:
 from __future__ import annotations
 
 import base64
-import functools
 import hashlib
 import itertools
 import json
@@ -162,7 +161,7 @@ class Caller:
             return _form(signer, path, text, following_bytes)
         if ask.kind == "unsigned":
             return _unsigned(signer, path, dict(ask.headers)["content-type"], text, 0)
-        body = _sealed(text, signer.secret_key) if ask.kind == "sealed" else text.encode()
+        body = minio_messages.seal(text.encode(), signer.secret_key) if ask.kind == "sealed" else text.encode()
         headers = [(name, Template(value).substitute(names)) for name, value in ask.headers]
         headers.append(("amz-sdk-invocation-id", secrets.token_hex(16)))
         if body and ask.kind == "s3":
@@ -205,11 +204,6 @@ def _unsigned(signer: Signer, path: str, content_type: str, text: str, following
         f"POST {path} HTTP/1.1\r\nHost: {signer.endpoint.partition('://')[2]}\r\nContent-Type: {content_type}\r\n"
         f"Content-Length: {len(text) + following_bytes}\r\n\r\n{text}"
     ).encode()
-
-
-@functools.lru_cache(maxsize=64)
-def _sealed(text: str, secret_key: str) -> bytes:
-    return minio_messages.seal(text.encode(), secret_key)
 
 
 def _line(request: bytes) -> str:

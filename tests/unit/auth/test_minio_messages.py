@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import io
+import mmap
+import subprocess
+import sys
 
 import pytest
 
 from bleepstore.auth import minio_messages as minio_sealing
-from bleepstore.auth.minio_messages import CHUNK_BYTES, HEADER_BYTES, TAG_BYTES, Unreadable
+from bleepstore.auth.minio_messages import CHUNK_BYTES, HEADER_BYTES, SALT_BYTES, TAG_BYTES, Unreadable
 from bleepstore.util import sealed_chunks
 from tests.support.components import require_python
 
@@ -30,6 +33,33 @@ def test_encryption_interoperates_with_minio_py_in_both_directions(length: int) 
     text = bytes(at % 251 for at in range(length))
     assert minio_sealing.unseal(crypto.encrypt(text, SECRET), SECRET) == text
     assert crypto.decrypt(Answer(minio_sealing.seal(text, SECRET)), SECRET) == text
+
+
+def test_no_two_messages_share_a_key_and_a_nonce() -> None:
+    first, second, other = (minio_sealing.seal(b"text", each) for each in (SECRET, SECRET, "another key"))
+    assert first[:SALT_BYTES] == second[:SALT_BYTES] != other[:SALT_BYTES]
+    assert first[:HEADER_BYTES] != second[:HEADER_BYTES]
+    assert minio_sealing.unseal(second, SECRET) == minio_sealing.unseal(other, "another key") == b"text"
+
+
+@pytest.mark.ci
+def test_a_forked_process_does_not_repeat_the_nonces_of_its_parent() -> None:
+    script = """
+import os
+from bleepstore.auth.minio_messages import HEADER_BYTES, seal
+seal(b"", "secret")
+os.fork()
+print(seal(b"", "secret")[:HEADER_BYTES].hex())
+"""
+    said = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
+    assert len(set(said.stdout.split())) == 2
+
+
+@pytest.mark.ci
+def test_a_system_without_huge_pages_derives_the_same_key(monkeypatch: pytest.MonkeyPatch) -> None:
+    sealed = minio_sealing.seal(b"text", SECRET)
+    monkeypatch.delattr(mmap, "MADV_HUGEPAGE", raising=False)
+    assert minio_sealing.unseal(sealed, SECRET) == b"text"
 
 
 @pytest.mark.ci
