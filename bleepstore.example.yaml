@@ -46,7 +46,7 @@ server:
   website_bind: ""              # HOST:PORT or :PORT of a separate listener for websites, on which the host name may
                                 # also be a bucket name; empty: disabled
   grpc_bind: ""                 # HOST:PORT or :PORT of the gRPC API; empty: disabled
-  short_way: true               # let S3 requests bypass Flask, and the frequent ones also WSGI; false is slower
+  short_way: true               # let S3 requests bypass Flask, and most of them also WSGI; false is slower
   tls:
     cert_file: ""               # PEM file with the certificate chain; set it and key_file to serve HTTPS
     key_file: ""                # PEM file with the certificate's private key

@@ -146,7 +146,7 @@ class Authenticator:
             return _anonymous(headers)
         watch = None if self._report_stage is None else self._watch(self._report_stage)
         if authorization is not None and watch is None:
-            authenticated = self._authenticate_known(method, raw_path, raw_query, headers, authorization)
+            authenticated = self._authenticate_known(method, raw_path, raw_query, headers, authorization, self._region)
             if authenticated is not None:
                 return authenticated
         claim = (
@@ -192,7 +192,12 @@ class Authenticator:
         This works like `authenticate`, except that the request must be signed in the Authorization header. The
         credential scope must name one of `services`, and may name any region.
         """
-        authorization, query = headers.get("authorization"), query_pairs(raw_query) if raw_query else []
+        authorization = headers.get("authorization")
+        if authorization is not None and SERVICE in services:
+            known = self._authenticate_known(method, raw_path, raw_query, headers, authorization, "")
+            if known is not None and known.seed is None:
+                return known
+        query = query_pairs(raw_query) if raw_query else []
         if authorization is None:
             return _anonymous(headers)
         if payload_mode.HEADER not in headers:
@@ -222,13 +227,13 @@ class Authenticator:
         return PayloadHashMissing()
 
     def _authenticate_known(
-        self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str], authorization: str
+        self, method: str, raw_path: str, raw_query: str, headers: Mapping[str, str], authorization: str, region: str
     ) -> Authenticated | None:
         """Try to authenticate a request quickly, with the cached parse of its Authorization header (`signer_cache`).
 
         Return None if the request is invalid or needs full parsing.
         """
-        signer, signature = known_signer(authorization, self._region)
+        signer, signature = known_signer(authorization, region)
         timestamp, payload_hash = headers.get("x-amz-date"), headers.get(payload_mode.HEADER)
         if signer is None or timestamp is None or payload_hash is None:
             return None

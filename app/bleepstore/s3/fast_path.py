@@ -1,6 +1,6 @@
-"""The fast path, which lets the HTTP server handle frequent S3 requests without going through WSGI and Flask.
+"""The fast path, which lets the HTTP server handle requests for S3, IAM and STS without going through WSGI and Flask.
 
-All other requests go through WSGI (wsgi_app.py). Both paths end in the same request handler (`Pipeline`), so
+Other requests go through WSGI (wsgi_app.py). Both paths end in the same request handler (`Pipeline`), so
 routing, authentication, authorisation, views, metrics and log events are identical. The server also serialises the
 responses of both paths identically. The setting `server.short_way` enables the fast path. It leaves
 alone the requests that middleware or a Flask hook must see.
@@ -13,9 +13,9 @@ from collections.abc import Set as AbstractSet
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.routed import Routed
-from bleepstore.s3.routing.service_paths import SERVICE_PATHS, SERVICE_PREFIX
+from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS, SERVICE_PATHS, SERVICE_PREFIX
 
-# The frequent data operations. Bucket configuration, web pages and health probes take the WSGI path.
+# The frequent data operations. Their request heads are cached, and they keep the fast path beside hooks for others.
 HOT_OPERATIONS = frozenset(
     {
         "GetObject", "HeadObject", "PutObject", "DeleteObject", "CopyObject", "DeleteObjects", "GetObjectAttributes",
@@ -25,6 +25,8 @@ HOT_OPERATIONS = frozenset(
         "ListParts", "ListMultipartUploads",
     }
 )  # fmt: skip
+# These long responses end when their client has gone, which a request without a body learns only through WSGI.
+_WATCH_THEIR_CLIENT = frozenset({"DownloadObjects", "ListenBucketNotification"})
 
 
 class FastPath:
@@ -32,6 +34,7 @@ class FastPath:
 
     def __init__(self, pipeline: Pipeline) -> None:
         self._pipeline = pipeline
+        self._has_hooks = False
         self.with_parsed_signature = pipeline.with_parsed_signature
         self.template_router = pipeline.template_router
         self.look_up = pipeline.look_up
@@ -52,10 +55,20 @@ class FastPath:
 
     def takes(self, routed: Routed) -> bool:
         """Return whether this request may bypass WSGI and Flask. If not, the server must pass it to the WSGI app."""
-        return routed.rule.operation in HOT_OPERATIONS
+        return routed.rule.operation not in _WATCH_THEIR_CLIENT
+
+    def takes_unrouted(self, raw_target: str, headers: Headers) -> bool:
+        """Like `takes`, for ListBuckets, IAM, STS and MinIO's admin API. The pipeline routes these itself."""
+        return (
+            (raw_target == "/" or raw_target.startswith(MINIO_ADMIN_PATHS))
+            and "authorization" in headers.values  # a browser at "/" may be sent to the console
+            and not self._has_hooks
+            and not self._pipeline.is_for_website(headers)
+        )
 
     def leave_to_wsgi(self, operations: AbstractSet[str], first_segments: AbstractSet[str]) -> None:
-        """Stop taking these operations, and the paths that begin with these segments."""
+        """Take only HOT_OPERATIONS, without these operations and the paths that begin with these segments."""
+        self._has_hooks = True
         taken = HOT_OPERATIONS - operations
 
         def takes(routed: Routed) -> bool:

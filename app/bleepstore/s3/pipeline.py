@@ -125,10 +125,9 @@ class Pipeline:
         if ACCOUNT_ID in headers.values:
             return None
         try:
-            host = headers.get("host") or ""
-            if settings.website_domains and bucket_of_host(host, settings.website_domains) is not None:
+            if settings.website_domains and self.is_for_website(headers):
                 return None
-            target, query = parse_target(raw_target, host, settings.domains)
+            target, query = parse_target(raw_target, headers.get("host") or "", settings.domains)
             if target.bucket is None or (target.bucket == "minio" and raw_target.startswith(MINIO_ADMIN_PATHS)):
                 return None
             rule = self.router.match(method, target, query, headers)
@@ -137,6 +136,9 @@ class Pipeline:
         except S3Error, OSError:  # a view's module cannot be imported without a file descriptor; `handle` reports both
             return None
         return Routed(target, query, rule)
+
+    def is_for_website(self, headers: Headers) -> bool:
+        return bucket_of_host(headers.get("host") or "", self._settings.website_domains) is not None
 
     def with_parsed_signature(self, routed: Routed, headers: Headers) -> Routed | None:
         """Return a copy of the routed request that includes its parsed signature.

@@ -158,9 +158,7 @@ class Server:
         "empty: disabled",
     )
     grpc_bind: str = setting("", Text(bind), "HOST:PORT or :PORT of the gRPC API; empty: disabled")
-    short_way: bool = setting(
-        True, Flag(), "let S3 requests bypass Flask, and the frequent ones also WSGI; false is slower"
-    )
+    short_way: bool = setting(True, Flag(), "let S3 requests bypass Flask, and most of them also WSGI; false is slower")
     tls: Tls = Tls()
     limits: ServerLimits = ServerLimits()
     read_only: bool = setting(

@@ -189,19 +189,23 @@ class Connection:
                 self._end()
 
     def _read_in_steps(self, received: bytes) -> Job:
-        """Serve what begins like a GET or HEAD. Unless it is exactly one read of S3, `_serve_one` does."""
+        """Serve what begins like a GET or HEAD. Unless it is exactly one such request, `_serve_one` does."""
         service, block = self._service, received[:-4]
         try:
             read, fast_path = service.head_cache.find(block) or self._read_single(block), service.fast_path
             yield
-            if read is None or read.routed is None or fast_path is None:
+            if read is None or fast_path is None:
                 self._transport.put(received)
                 serve: Callable[[], bool] = self._serve_one
-            elif not fast_path.takes(read.routed):
+            elif not (
+                fast_path.takes(read.routed)
+                if read.routed
+                else fast_path.takes_unrouted(read.head.target, read.head.fields)
+            ):
                 serve = partial(self._read_by_wsgi, read.head, read.routed)
             else:
                 head, routed = read.head, read.routed
-                looked_up = fast_path.look_up(routed)
+                looked_up = fast_path.look_up(routed) if routed else None
                 yield
                 response, tracker = fast_path.handle(self._incoming(head, NO_BODY, looked_up), routed)
                 if (response.content_length or 0) <= SHORT_MAX_BYTES:
@@ -241,7 +245,7 @@ class Connection:
             self._linger_if_unread()
         return keeps
 
-    def _read_by_wsgi(self, head: RequestHead, routed: Routed) -> bool:
+    def _read_by_wsgi(self, head: RequestHead, routed: Routed | None) -> bool:
         return self._finish(NO_BODY, keeps=self._respond_by_wsgi(head, NO_BODY, routed))
 
     def _log_lost(self, error: Exception) -> None:
@@ -282,10 +286,12 @@ class Connection:
         `block` is the raw request line and headers, and `head` is their parsed form. The argument `read` is a
         `CachedHead` that supplies the request's route, or None if the request still has to be routed.
         """
-        service = self._service
+        fast_path = self._service.fast_path
         routed = self._route(block, head, wire) if read is None else read.routed
-        if routed is not None and service.fast_path is not None and service.fast_path.takes(routed):
-            handled, tracker = service.fast_path.handle(self._incoming(head, wire, None), routed)
+        if fast_path is not None and (
+            fast_path.takes(routed) if routed else fast_path.takes_unrouted(head.target, head.fields)
+        ):
+            handled, tracker = fast_path.handle(self._incoming(head, wire, None), routed)
             return self._send(head, wire, handled, tracker)
         return self._respond_by_wsgi(head, wire, routed)
 
