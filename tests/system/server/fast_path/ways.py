@@ -25,6 +25,7 @@ from tests.system.server.wire import Answer, Truncated, Wire
 _HEADERS = re.compile(
     rb"^(Date|Last-Modified|x-bleepstore-bucket-created|x-amz-object-lock-retain-until-date|x-amz-request-id|x-amz-version-id|x-amz-object-version-id|x-amz-copy-source-version-id): (?!null\r)[^\r]*", re.MULTILINE | re.IGNORECASE
 )  # fmt: skip
+_RANDOM_RULE_ID = re.compile(rb'(?<=rule-id=")[\w%/]{48,}')  # of a lifecycle rule that was put without one
 _ELEMENTS = re.compile(
     rb"<(RequestId|LastModified|RetainUntilDate|CreationDate|Initiated|UploadId|UploadIdMarker|NextUploadIdMarker|VersionId|DeleteMarkerVersionId|"
     rb"CopySourceVersionId|VersionIdMarker|NextVersionIdMarker|ServerTime|(?<=<Rule><)ID)>(?!null<)[^<]*<"
@@ -225,7 +226,7 @@ def stream_of(port: int, wire: bytes, tls: ssl.SSLContext | None = None) -> byte
 
 
 def normalised(received: bytes) -> bytes:
-    return _ELEMENTS.sub(rb"<\1>~<", _HEADERS.sub(rb"\1: ~", received))
+    return _ELEMENTS.sub(rb"<\1>~<", _HEADERS.sub(rb"\1: ~", _RANDOM_RULE_ID.sub(b"~", received)))
 
 
 def _shown(heard: Heard) -> str:
