@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import socket
 import subprocess
+import threading
 from collections.abc import Hashable
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from functools import cached_property
 from tempfile import TemporaryDirectory
-from typing import Final
+from typing import Any, Final
 
 from bleepstore import runtime
 from bleepstore.config import Config
@@ -71,7 +73,7 @@ class QueryProcess:
         self._resources.close()
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Queries:
     """The limits and the state of S3 Select in this worker."""
 
@@ -82,6 +84,12 @@ class Queries:
     @classmethod
     def from_config(cls, config: Config) -> Queries:
         return cls(config.select)
+
+    @cached_property
+    def slots(self) -> Any:
+        """A semaphore, which the first query creates for the kind of thread in which queries run."""
+        hub = runtime.own_hub()
+        return (threading.Semaphore if hub is None else hub.Semaphore)(self.limits.queries_max)
 
 
 def take(store: Store, caller: Hashable) -> QueryProcess:

@@ -24,7 +24,7 @@ from bleepstore.util import extras
 SLOT_WAIT_MAX_S: Final = 10.0
 STATUS_WAIT_MAX_S: Final = 15.0  # the response begins after the first batch, or after this time
 KEEP_ALIVE_S: Final = 1.0
-CHECK_EVERY_S: Final = 0.1  # for a free slot, a client that has left, and the time limit
+CHECK_EVERY_S: Final = 0.1  # for a client that has left, and the time limit
 
 _DIED: Final = "The query's process ended unexpectedly. It may have run out of memory (select.memory_bytes)."
 
@@ -113,17 +113,15 @@ def _converse(
 @contextmanager
 def _slot(store: Store) -> Iterator[None]:
     queries = store.features[Queries]
-    deadline_s = store.monotonic() + SLOT_WAIT_MAX_S
-    while len(queries.running) >= queries.limits.queries_max:
-        if store.monotonic() >= deadline_s:
-            raise errors.SlowDown("Too many queries are running (select.queries_max).")
-        runtime.sleep(CHECK_EVERY_S)
+    if not queries.slots.acquire(timeout=SLOT_WAIT_MAX_S):
+        raise errors.SlowDown("Too many queries are running (select.queries_max).")
     token = object()
     queries.running.add(token)
     try:
         yield
     finally:
         queries.running.remove(token)
+        queries.slots.release()
 
 
 class _Channel:
