@@ -132,10 +132,21 @@ def test_the_cache_accepts_a_session_token_only_if_valid_and_signed() -> None:
     headers = joined_headers((name.lower(), value) for name, value in request.headers)
 
     def known(given: dict[str, str]) -> object:
-        return by._authenticate_known(request.method, request.path, "", given, given["authorization"])
+        return by._authenticate_known(request.method, request.path, "", given, given["authorization"], REGION)
 
     assert known(dict(headers)) == by.authenticate(request.method, request.path, "", headers)
     assert known({**headers, "x-amz-security-token": "other"}) is None
     unsigned = sign(draft(), KEYS)
     stripped = joined_headers((name.lower(), value) for name, value in unsigned.headers)
     assert known({**stripped, "x-amz-security-token": "token"}) is None
+
+
+def test_a_signer_that_another_api_accepts_in_any_region_stays_bound_to_the_region_for_s3() -> None:
+    by, request = authenticator(examines_fully=False), sign(draft(region="eu-west-3"), KEYS)
+    headers = joined_headers((name.lower(), value) for name, value in request.headers)
+    assert by.authenticate_for(["s3"], request.method, request.path, "", headers).principal == CREDENTIAL.principal
+    with pytest.raises(S3Error, match="region"):
+        by.authenticate(request.method, request.path, "", headers)
+    for services, path in (["iam"], request.path), (["s3"], "/another"):
+        with pytest.raises(S3Error):
+            by.authenticate_for(services, request.method, path, "", headers)
