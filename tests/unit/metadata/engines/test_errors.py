@@ -17,6 +17,7 @@ import pytest
 
 from bleepstore.domain.errors import BucketNotEmpty
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
+from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.metadata.kv.keyspace import Batch
 from bleepstore.metadata.rqlite import client as rqlite_client
 from bleepstore.metadata.rqlite.client import RqliteClient
@@ -120,11 +121,9 @@ class TestRqlite:
     ) -> None:
         """The first attempt may arrive later, when its condition is true. Fails if `is_in_doubt` is ignored."""
         scene, proxy = behind
-        bucket = scene.bucket()
-        scene.put(bucket, "k")
         proxy.add(Fault(answer(504), contains=("/db/execute",)))
         with pytest.raises(OutcomeUnknown):
-            scene.store.delete_bucket(bucket, scene.op(), 0)
+            scene.store.change_identities([IdentityEdit("user", "ann", "other", None)])  # a commit outside a group
         with pytest.raises(BucketNotEmpty):
             scene.store.delete_bucket(bucket, scene.op(), 0)
 

@@ -18,12 +18,12 @@ from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.domain.object_lock import Lock
 from bleepstore.domain.quotas import ROOT_ID, Limits
-from bleepstore.domain.types import Condition, Content, NewVersion, Versioning
+from bleepstore.domain.types import Condition, Content, NewVersion, VersionChange, Versioning
 from bleepstore.metadata.base import BlobCondemned, MetadataUnavailable
 from bleepstore.metadata.batching import BATCH_MAX
 from bleepstore.metadata.rqlite.store import VERSION_NOTE, RqliteStore
-from bleepstore.metadata.sql import group_commit, operations, triggers
-from bleepstore.metadata.sql.execution import PublishRequest, RemoveRequest, Request
+from bleepstore.metadata.sql import group_commit, operations, rows, triggers
+from bleepstore.metadata.sql.execution import PublishRequest, RemoveRequest, Request, UpdateRequest
 from bleepstore.metadata.sql.mutation import Outcome
 from bleepstore.metadata.sql.schema import SCHEMA_VERSION
 from tests.contract.metadata.scene import OTHER, OWNER, START_MS, Scene, inline
@@ -235,6 +235,23 @@ def test_a_group_is_applied_exactly_once_and_reports_its_first_results(rig: Rig,
     assert kinds(results) == [errors.NoSuchKey, Outcome, Outcome]
     assert [each.op_id for each in store.changes(start, 10)] == [each.op_id for each in requests[1:]]
     assert scene.ids(bucket, "k") == [each.found.version_id for each in reversed(results[1:])]
+
+
+@pytest.mark.parametrize("mishap", [None, "delivered twice"])
+def test_changes_of_tags_share_a_commit_and_each_gets_its_own_version(rig: Rig, mishap: str | None) -> None:
+    scene, store = rig.scene, rig.store
+    bucket = scene.bucket()
+    scene.put(bucket, "k")
+    changes = [(key, (("to", value),)) for key, value in (("k", "first"), ("missing", "none"), ("k", "last"))]
+    requests = [UpdateRequest(bucket, key, None, VersionChange(tags=tags), scene.op()) for key, tags in changes]
+    commits = rig.proxy.count(contains=EXECUTE)
+    if mishap:
+        rig.proxy.add(Fault(MISHAPS[mishap], contains=(EXECUTE,)))
+    first, missing, last = store.submit_all(requests)
+    assert rig.proxy.count(contains=EXECUTE) == commits + 1
+    assert isinstance(missing, errors.NoSuchKey)
+    assert [rows.version(bucket, "k", each.rows[0]).tags for each in (first, last)] == [changes[0][1], changes[2][1]]
+    assert store.submit(requests[0]).rows == first.rows
 
 
 def test_a_late_copy_of_a_group_does_not_apply_a_write_that_was_rejected(rig: Rig) -> None:
