@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from random import Random
 
 import pytest
 
@@ -29,6 +30,7 @@ pytestmark = [pytest.mark.full, pytest.mark.timeout(1_200)]
 
 RELEASE = "0.28.1"  # see "Rules for releases" in specs/cluster.md
 CLIENTS, WRITES_EACH = 3, 2
+LARGE = Random(1).randbytes((5 << 20) + 1)
 RECENT_WRITES = 20  # that are read through each node after each step
 
 
@@ -121,8 +123,11 @@ def stopped(storm: Storm, cluster: Cluster, node: RunningNode, *, is_killed: boo
 
 
 def check_mixed(cluster: Cluster, new: RunningNode) -> None:
-    """Check that the sweep deletes from the disks of both releases, and that new records wait for the old nodes."""
+    """Check that both releases exchange large fragments and sweep each other's disks, and that new records wait."""
     s3 = new.client(**RETRIES)
+    s3.put_object(Bucket="sample", Key="large", Body=LARGE)
+    for node in cluster.nodes * 2:  # the second read finds the fragments in the page cache, and the connections open
+        assert node.client(**RETRIES).get_object(Bucket="sample", Key="large")["Body"].read() == LARGE
     s3.put_object(Bucket="sample", Key=f"swept-{new.name}", Body=SAMPLE)
     ref = blob_of(new, f"swept-{new.name}")
     s3.delete_object(Bucket="sample", Key=f"swept-{new.name}")
