@@ -15,7 +15,6 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.domain.errors import BucketNotEmpty
 from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.features.identities import IdentityEdit
 from bleepstore.metadata.kv.keyspace import Batch
@@ -121,11 +120,11 @@ class TestRqlite:
     ) -> None:
         """The first attempt may arrive later, when its condition is true. Fails if `is_in_doubt` is ignored."""
         scene, proxy = behind
+        edits = [IdentityEdit("user", "ann", "other", None)]  # these are committed outside a group
         proxy.add(Fault(answer(504), contains=("/db/execute",)))
         with pytest.raises(OutcomeUnknown):
-            scene.store.change_identities([IdentityEdit("user", "ann", "other", None)])  # a commit outside a group
-        with pytest.raises(BucketNotEmpty):
-            scene.store.delete_bucket(bucket, scene.op(), 0)
+            scene.store.change_identities(edits)
+        assert not scene.store.change_identities(edits)
 
     def test_an_error_that_does_not_prove_a_rollback_has_an_unknown_outcome(
         self, behind: tuple[Scene, FaultProxy]
