@@ -18,6 +18,7 @@ WARM_UP_CLIENTS = 8  # enough connections to reach every worker and node
 REQUESTS_MIN = 2
 REQUESTS_MAX = 20_000
 PREPARATION_SHARE = 2  # a round, with its preparation, may take this multiple of its duration
+SHORT_SHARE = 3  # a round is far too short if this multiple of its requests would fit into it
 SLOW_SHARE = 4  # an operation gets no further round after this multiple of the time for all its rounds
 
 
@@ -56,14 +57,29 @@ class Timing:
     def _round(
         self, caller: Caller, operation: Operation, clients: int, count: int, profiler: str
     ) -> tuple[Result, int]:
-        """Time about `count` requests. Return the result, and the count that would fill a round."""
-        count, target = max(count, clients, REQUESTS_MIN), caller.server.target
-        began_s = time.monotonic()
+        """Time about `count` requests. Return the result, and the count that would fill a round.
+
+        A round that was far too short is repeated with more requests, or background work would dominate its CPU time.
+        """
+        count = max(count, clients, REQUESTS_MIN)
+        while True:
+            result, filling = self._send(caller, operation, clients, count, profiler)
+            if filling <= SHORT_SHARE * count:
+                return result, filling
+            count = filling
+
+    def _send(
+        self, caller: Caller, operation: Operation, clients: int, count: int, profiler: str
+    ) -> tuple[Result, int]:
+        began_s, target = time.monotonic(), caller.server.target
         job, names = caller.prepare(operation, count)
+        other_s = time.monotonic() - began_s
         with profiling(profiler, target.pids, case=f"{operation.name}-{clients}", server=caller.server.name):
             result, answers = watched(target, lambda: caller.run(job, clients), weighs=False)
+        began_s = time.monotonic()
         caller.finish(operation, names)
-        took_s = max(answers.elapsed_s, (time.monotonic() - began_s) / PREPARATION_SHARE)
+        other_s += time.monotonic() - began_s
+        took_s = max(answers.elapsed_s, (answers.elapsed_s + other_s) / PREPARATION_SHARE)
         return result, min(REQUESTS_MAX, int(count * self.duration_s / took_s))
 
 
