@@ -10,6 +10,8 @@ import mmap
 from contextlib import suppress
 from typing import Any, Final
 
+from bleepstore.util import syscalls
+
 KEY_BYTES: Final = 32
 
 
@@ -28,9 +30,8 @@ def derive(secret: bytes, salt: bytes, *, passes: int, memory_kib: int, lanes: i
             for name, content in (("out", KEY_BYTES), ("pwd", secret), ("salt", salt))
         }
         callbacks = {}
-        # Without huge pages, or where a security policy forbids callbacks, the library allocates its own memory.
-        with suppress(AttributeError, OSError, MemoryError):
-            memory.madvise(mmap.MADV_HUGEPAGE)
+        syscalls.advise_huge_pages(memory)
+        with suppress(MemoryError):  # where a security policy forbids callbacks, the library allocates its own memory
             callbacks = {
                 "allocate_cbk": ffi.callback("int(uint8_t **, size_t)", allocate),
                 "free_cbk": ffi.callback("void(uint8_t *, size_t)", lambda _blocks, _size_bytes: None),

@@ -165,6 +165,12 @@ def advise_sequential(fd: int) -> None:
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_SEQUENTIAL)
 
 
+def advise_huge_pages(memory: mmap.mmap) -> None:
+    """Have the kernel back a mapping with huge pages, if possible."""
+    with suppress(AttributeError, OSError):
+        memory.madvise(mmap.MADV_HUGEPAGE)
+
+
 def anonymous_file(label: str, *, is_small: bool = False) -> IO[bytes]:
     """Return an empty file without a name, in memory if possible. The caller closes it.
 
