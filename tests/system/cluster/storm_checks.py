@@ -12,6 +12,8 @@ CODES = {"copies": {}, "2+1": {"BLEEPSTORE_STORAGE_ERASURE_DATA": "2", "BLEEPSTO
 
 def endure(cluster: Cluster, plan: tuple[faults.Fault, ...], *, has_copies: bool = True) -> None:
     with prepared(cluster).running():
+        if faults.disk_wiped in plan:
+            faults.heal(cluster)  # before its first complete survey, a pool gives up a missing disk only with --force
         storm = Storm(cluster)
         storm.run(plan, WRITES_EACH)
         assert storm.complaints == []
