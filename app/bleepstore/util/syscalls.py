@@ -38,7 +38,7 @@ O_DIRECT: Final[int] = getattr(os, "O_DIRECT", 0)
 MSG_MORE: Final[int] = getattr(socket, "MSG_MORE", 0)
 TCP_CONGESTION: Final[int] = getattr(socket, "TCP_CONGESTION", 0)
 _TCP_CORK: Final[int] = getattr(socket, "TCP_CORK", 0)
-_TCP_NOTSENT_LOWAT: Final[int] = getattr(socket, "TCP_NOTSENT_LOWAT", 0)
+_TCP_NOTSENT_LOWAT: Final[int] = getattr(socket, "TCP_NOTSENT_LOWAT", 25 if IS_LINUX else 0)  # conda-forge lacks it
 _F_FULLFSYNC: Final[int] = getattr(fcntl, "F_FULLFSYNC", 0)
 
 _HUNG_UP: Final[int] = getattr(select, "POLLRDHUP", select.POLLHUP)  # macOS reports POLLHUP at the end of input

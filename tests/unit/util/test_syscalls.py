@@ -92,3 +92,11 @@ def test_a_python_without_rwf_nowait_reads_from_the_page_cache_through_the_c_lib
     with pytest.raises(OSError, match=os.strerror(errno.EBADF)) as caught:
         read_cached(-1, (first,), 0)
     first.extend(caught.typename.encode())  # the traceback does not pin the buffer
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="the option has another number elsewhere")
+def test_the_send_queue_is_limited_even_if_python_lacks_the_options_name(monkeypatch) -> None:
+    monkeypatch.delattr(socket, "TCP_NOTSENT_LOWAT", raising=False)
+    with socket.socket() as sock:
+        runpy.run_path(syscalls.__file__)["limit_unsent"](sock, 4_096)
+        assert sock.getsockopt(socket.IPPROTO_TCP, 25) == 4_096
