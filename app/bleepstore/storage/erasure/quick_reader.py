@@ -85,8 +85,10 @@ class QuickReader:
         if blob_bytes is None or not 0 <= start < end <= blob_bytes:
             return None
         stripe_bytes = self._code.data * BLOCK_BYTES
-        first = start // stripe_bytes
-        span = self._span = self._span if first < self._span.end else self._new_span(first, -(-end // stripe_bytes))
+        first, chunk_bytes = start // stripe_bytes, BUDGET.chunk_bytes()
+        if first >= self._span.end or chunk_bytes < LARGE_BYTES:
+            self._span = self._new_span(first, -(-end // stripe_bytes), chunk_bytes)
+        span = self._span
         after = min(first + span.step, span.end)
         end = min(end, after * stripe_bytes)
         fragment_bytes, blocks = self._code.fragment_bytes(blob_bytes), list[_Block]()
@@ -110,9 +112,9 @@ class QuickReader:
             self._span = _Span(0, 0, {})
         return chunk
 
-    def _new_span(self, first: int, end: int) -> _Span:
+    def _new_span(self, first: int, end: int, chunk_bytes: int) -> _Span:
         """Return a span of several chunks if the range has them and the limits allow that, or else of one."""
-        stripe_bytes, chunk_bytes = self._code.data * BLOCK_BYTES, BUDGET.chunk_bytes()
+        stripe_bytes = self._code.data * BLOCK_BYTES
         step = max(1, chunk_bytes // stripe_bytes)
         span = _Span(step, min(end, first + step), self._span.files)
         if span.end < end and chunk_bytes == LARGE_BYTES and len(_LONG_SPANS) < LONG_SPANS_MAX:

@@ -11,7 +11,7 @@ from random import Random
 import pytest
 
 from bleepstore.domain.types import BlobRef
-from bleepstore.runtime.transfer_memory import SEND_QUEUES
+from bleepstore.runtime.transfer_memory import BUDGET, SEND_QUEUES
 from bleepstore.storage.erasure import calls, placement, quick_reader
 from bleepstore.storage.erasure.backend import ErasureStorage
 from bleepstore.storage.erasure.code import Code
@@ -185,6 +185,15 @@ def test_only_a_few_downloads_hold_a_stream_and_a_closed_one_makes_room(
     assert SEND_QUEUES.used_bytes() == queued_bytes
     assert read_all(storage.read(ref)) == CONTENT
     assert sum(nodes.requests("disk.read")) == 1 + 8 + 1
+
+
+def test_a_stream_ends_when_memory_becomes_tight(nodes: Nodes, monkeypatch: pytest.MonkeyPatch) -> None:
+    queued_bytes, body = SEND_QUEUES.used_bytes(), nodes.storage.read(nodes.put(CONTENT, 3))
+    first = next(body)
+    monkeypatch.setattr(BUDGET, "limit_bytes", 1)
+    second = next(body)
+    assert (len(first), len(second), SEND_QUEUES.used_bytes()) == (MIB, 128 * KIB, queued_bytes)
+    assert first + second + read_all(body) == CONTENT
 
 
 def test_a_caller_that_stops_reading_a_stream_does_not_keep_the_nodes_thread(
