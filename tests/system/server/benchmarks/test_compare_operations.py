@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 from fnmatch import fnmatchcase
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -35,6 +36,8 @@ def send(caller: Caller, operation: Operation) -> None:
 def refusals(caller: Caller) -> list[str]:
     found = []
     for operation in OPERATIONS:
+        if operation.name.startswith("Select") and find_spec("duckdb") is None:  # `make test` installs no extra
+            continue
         try:
             send(caller, operation)
         except StageFailed as error:

@@ -10,6 +10,7 @@ import base64
 import hashlib
 import zlib
 from collections.abc import Iterator
+from importlib.util import find_spec
 from typing import Any
 from urllib.parse import quote
 
@@ -214,12 +215,14 @@ def writes() -> Iterator[Case]:
 
 
 def posts() -> Iterator[Case]:
-    """Yield form uploads, and queries of S3 Select."""
+    """Yield form uploads, and queries of S3 Select if that extra is installed."""
     is_form = f"Content-Type: multipart/form-data; boundary={BOUNDARY}"
     for data in (b"", SMALL, LARGE):
         yield case(204, "POST", "/open", is_form, body=form([("key", "posted")], data), by=anonymous)
     yield case(403, "POST", "/plain", is_form, body=form([("key", "posted")]), by=anonymous)
     yield case(400, "POST", "/open", is_form, body=form([("key", "posted")], None), by=anonymous)
+    if find_spec("duckdb") is None:
+        return
     for key, sql, status in (("-", "SELECT * FROM S3Object", 200), ("-", "SELECT", 400), ("absent", "SELECT", 404)):
         query = (
             f"<SelectObjectContentRequest><Expression>{sql}</Expression><ExpressionType>SQL</ExpressionType>"
