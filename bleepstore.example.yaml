@@ -209,6 +209,7 @@ storage:
     disks: []                   # comma-separated directories, one on each disk; /disk{1...4} stands for four
     data: auto                  # data fragments per blob; 1: store copies; auto: depends on the number of disks
     parity: auto                # parity fragments per blob, which is how many disks may be lost
+    packs: true                 # append small fragments to shared files, on ext4 and XFS; false: a file for each
     scrub_every_days: 30        # days between automatic scrubs of each disk; 0: disabled
     scrub_bytes_per_s: 33554432 # bytes per second that an automatic scrub reads from each disk
     heal_bytes_per_s: 0         # bytes per second that each healing task reads and writes; 0: no limit

@@ -141,7 +141,7 @@ def measure_minio(
 
 def _rebuild(store: Store, pool: Pool, paths: Sequence[Path], disk_bytes: int) -> Round:
     _wipe(paths[0])
-    disk_bytes_per_s = _prepare(paths, disk_bytes, "fragments/*/*/*/*")
+    disk_bytes_per_s = _prepare(paths, disk_bytes, "fragments/**/*")
     disk_changes.replace(store.metadata, pool, str(paths[0]))
     repairs, clock = Repairs(store, pool, DiskCalls(pool)), StoreClock(store)
     survey = Survey(repairs, store.limits.orphan_grace_s)
@@ -178,7 +178,7 @@ def _prepare(paths: Sequence[Path], disk_bytes: int, pattern: str) -> float:
     disk_bytes_per_s = _write_speed(paths[0] / "probe", disk_bytes)
     for path in paths[1:]:
         if path.stat().st_dev == paths[0].stat().st_dev:
-            for file in path.glob(pattern):
+            for file in filter(Path.is_file, path.glob(pattern)):
                 file.read_bytes()
     return disk_bytes_per_s
 

@@ -28,7 +28,20 @@ from tests.support.disks import mount_tmpfs, unmount
 from tests.support.pools import Disks, put_fragment
 
 
+class TestLocalDiskWithPacks(DiskContract):
+    """tests/unit/storage/erasure/test_packs.py has what is specific to packs."""
+
+    @pytest.fixture
+    def disk(self, disks: Disks) -> Disk:
+        return disks.disk(0)
+
+
 class TestLocalDisk(DiskContract):
+    @pytest.fixture
+    def disks(self, tmp_path: Path) -> Iterator[Disks]:
+        with Disks(tmp_path, 2, may_pack=lambda: False) as created:
+            yield created
+
     @pytest.fixture
     def disk(self, disks: Disks) -> Disk:
         return disks.disk(0)
@@ -48,7 +61,15 @@ class TestLocalDisk(DiskContract):
     ) -> None:
         monkeypatch.setattr(local, "PAGE_MAX", 1)
         put_fragment(disk, OTHER, b"x")
-        disks.files(0, OTHER)[0].with_name(REF).symlink_to("deleted")  # it has a name, but `stat` does not find it
+        put_fragment(disk, REF, b"x")
+        status = os.stat
+
+        def delete_first(path: str, **options: bool) -> os.stat_result:
+            if str(path).endswith(REF):
+                Path(path).unlink(missing_ok=True)
+            return status(path, **options)
+
+        monkeypatch.setattr(os, "stat", delete_first)
         assert [each.ref for each in disk.fragments(SET)] == [OTHER]
 
     def test_a_newer_layout_is_not_overwritten_by_an_older_one_that_is_written_at_the_same_time(

@@ -14,9 +14,25 @@ from tests.support.data_files import blob_files
 from tests.support.waiting import PATIENCE_S
 
 
+def stored_at(path: Path) -> tuple[Path, int, int]:
+    """Return the file that has the bytes of a file or of a packed fragment, and their start and size."""
+    if path.exists():
+        return path, 0, path.stat().st_size
+    pack, start, size_bytes = os.readlink(path).split(":")
+    return path.parents[3] / "packs" / pack[:2] / pack, int(start), int(size_bytes)
+
+
+def stored_bytes(path: Path) -> bytes:
+    """Return the content of a file, or what the file of a packed fragment would hold."""
+    file, start, size_bytes = stored_at(path)
+    with file.open("rb") as opened:
+        return os.pread(opened.fileno(), size_bytes, start)
+
+
 def flip(path: Path, offset: int = 0, bit: int = 0) -> None:
-    """Flip one bit of a file. A negative `offset` counts from the end."""
-    offset += path.stat().st_size if offset < 0 else 0
+    """Flip one bit of a file or of a packed fragment. A negative `offset` counts from the end."""
+    path, start, size_bytes = stored_at(path)
+    offset += start + (size_bytes if offset < 0 else 0)
     with path.open("r+b", buffering=0) as file:
         os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, offset)[0] ^ 1 << bit]), offset)
         os.fsync(file.fileno())

@@ -15,11 +15,15 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Self
 
+import pytest
+
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import COPY, Code
 from bleepstore.storage.erasure.disk import Disk
+from bleepstore.storage.erasure.disks import packs
 from bleepstore.storage.erasure.layout import Member
 from bleepstore.storage.erasure.pool import Pool, PoolMissing
+from bleepstore.util import mounts
 from tests.support.damage import flip
 
 
@@ -98,6 +102,11 @@ class Disks:
         for pool in self._pools if is_noticed else ():
             with suppress(PoolMissing):
                 pool.refresh()
+
+
+def require_packs(path: Path) -> None:
+    if mounts.mount_of(mounts.mounts(), path.resolve()).kind not in packs.FILE_SYSTEMS:
+        pytest.skip("packs need ext4 or XFS: set TMPDIR to a directory on one")
 
 
 def snapshot(root: Path) -> dict[Path, bytes | None]:

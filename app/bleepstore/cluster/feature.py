@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bleepstore.cluster.greetings.master_keys import SharedKey
-from bleepstore.cluster.greetings.record_format import ACCOUNTS, RecordFormat
 from bleepstore.cluster.membership.converted_pool import ConvertedPool
 from bleepstore.cluster.membership.moving import record_address
 from bleepstore.cluster.recovery.flag import suspend_deletes
@@ -17,6 +16,7 @@ from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.metadata import properties
 from bleepstore.storage.erasure.disks.directory import BLOBS
+from bleepstore.storage.peers.record_format import ACCOUNTS, RecordFormat
 
 
 class Cluster(Feature):

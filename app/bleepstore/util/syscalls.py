@@ -53,6 +53,7 @@ _STATX_FLAGS: Final = 0x1000 | 0x4000  # AT_EMPTY_PATH and AT_STATX_DONT_SYNC
 _STATX_INO: Final = 0x100
 _STATX_CTIME: Final = 0x80
 _FALLOC_FL_KEEP_SIZE: Final = 1
+_FALLOC_FL_PUNCH_HOLE: Final = 2
 _MFD_CLOEXEC: Final = 1
 _M_ARENA_MAX: Final = -8
 
@@ -99,15 +100,44 @@ def allocate(fd: int, size_bytes: int) -> int:
     """
     import ctypes
 
-    call = _libc("fallocate64") or _libc("fallocate")
-    while call is not None:
-        if call(fd, _FALLOC_FL_KEEP_SIZE, ctypes.c_int64(0), ctypes.c_int64(size_bytes)) == 0:
-            return size_bytes
-        if (error := ctypes.get_errno()) in UNSUPPORTED:
-            break
-        if error != errno.EINTR:
-            raise OSError(error, os.strerror(error))
-    return 0
+    try:
+        _call_on_linux("fallocate", fd, _FALLOC_FL_KEEP_SIZE, ctypes.c_int64(0), ctypes.c_int64(size_bytes))
+    except OSError as error:
+        if error.errno not in UNSUPPORTED:
+            raise
+        return 0
+    return size_bytes
+
+
+def syncfs(fd: int) -> None:
+    """Make everything durable that has been written to the file system of an open file. Only Linux can."""
+    _call_on_linux("syncfs", fd)
+
+
+def punch_hole(fd: int, offset: int, length: int) -> None:
+    """Replace a range of a file with zeros that take no space, if the file system can."""
+    import ctypes
+
+    with _if_supported():
+        mode = _FALLOC_FL_KEEP_SIZE | _FALLOC_FL_PUNCH_HOLE
+        _call_on_linux("fallocate", fd, mode, ctypes.c_int64(offset), ctypes.c_int64(length))
+
+
+def has_data(fd: int) -> bool:
+    """Return whether a file has anything but holes. This moves the file's position."""
+    try:
+        os.lseek(fd, 0, os.SEEK_DATA)
+    except OSError as error:
+        if error.errno != errno.ENXIO:
+            raise
+        return False
+    return True
+
+
+def link_cached(path: str) -> str | None:
+    """Return the text of a short symbolic link, if the kernel's cache has it. This keeps the GIL."""
+    call = _cached_link_reader()
+    return None if call is None else call(os.fsencode(path))
 
 
 def open_cached(path: str) -> int | None:
@@ -354,6 +384,17 @@ def _libc(name: str) -> Any:
     return getattr(ctypes.CDLL(None, use_errno=True), name, None)
 
 
+def _call_on_linux(name: str, *arguments: object) -> None:
+    """Call a function of the C library that returns 0 or sets errno. Raises: OSError, with ENOSYS if it is missing."""
+    import ctypes
+
+    if (call := _libc(f"{name}64") or _libc(name)) is None:
+        raise OSError(errno.ENOSYS, os.strerror(errno.ENOSYS))
+    while call(*arguments):
+        if (error := ctypes.get_errno()) != errno.EINTR:
+            raise OSError(error, os.strerror(error))
+
+
 @cache
 def _libc_with_gil() -> Any:
     """Return the C library for calls that never block, and are shorter than a hand-over of the GIL."""
@@ -463,6 +504,27 @@ def _cached_stamper() -> Callable[[bytes], tuple[int, int, int] | None] | None:
         return None if has_failed else (os.makedev(major, minor), inode, changed_s * 10**9 + changed_ns)
 
     return stamp
+
+
+@cache
+def _cached_link_reader() -> Callable[[bytes], str | None] | None:
+    if _cached_opener() is None:
+        return None
+    import ctypes
+
+    libc, how = _libc_with_gil(), (ctypes.c_uint64 * 3)(os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, 0, _RESOLVE_CACHED)
+    number, directory, size = ctypes.c_long(_OPENAT2), ctypes.c_long(_AT_FDCWD), ctypes.c_size_t(ctypes.sizeof(how))
+    new_text = ctypes.c_char * 64
+
+    def read(path: bytes) -> str | None:
+        fd: int = libc.syscall(number, directory, path, how, size)
+        if fd < 0:
+            return None
+        length = libc.readlinkat(fd, b"", text := new_text(), ctypes.c_size_t(len(text)))
+        libc.close(fd)
+        return None if length < 0 else os.fsdecode(text.raw[:length])
+
+    return read
 
 
 @cache

@@ -15,6 +15,7 @@ from typing import Any
 
 from bleepstore.cluster.greetings import hello
 from tests.support.cluster import Cluster, RunningNode
+from tests.support.damage import flip, stored_at
 from tests.support.namespaces import NetworkedCluster, NetworkedNode
 from tests.support.tiered_cluster import lease_holder
 from tests.support.waiting import PATIENCE_S, let_pass
@@ -115,12 +116,9 @@ def bits_flipped(cluster: Cluster) -> Victims:
     dice = random.Random(1)
     for path in sorted(cluster.nodes[0].disk.glob("fragments/*/*/*/*")):
         if dice.random() < FLIPPED_SHARE:
-            with suppress(FileNotFoundError), open(path, "r+b") as file:  # the sweep may have deleted it
-                size_bytes = file.seek(0, 2)
-                position = file.seek(dice.randrange(dice.choice((0, max(0, size_bytes - 40))), size_bytes))
-                (byte,) = file.read(1)
-                file.seek(position)
-                file.write(bytes([byte ^ 1 << dice.randrange(8)]))
+            with suppress(FileNotFoundError):  # the sweep may have deleted it
+                size_bytes = stored_at(path)[2]
+                flip(path, dice.randrange(dice.choice((0, max(0, size_bytes - 40))), size_bytes), dice.randrange(8))
     yield []
     heal(cluster)
 

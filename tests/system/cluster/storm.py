@@ -13,6 +13,7 @@ from itertools import cycle
 
 from bleepstore.storage.erasure.disks.fragment import content_bytes
 from tests.support.cluster import Cluster, RunningNode
+from tests.support.damage import stored_bytes
 from tests.support.guard import long_timeouts, no_safety_net
 from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until
@@ -107,7 +108,7 @@ class Storm:
             held = set()
             for path in node.disk.glob("fragments/copies/*/*/*"):
                 try:
-                    content = path.read_bytes()
+                    content = stored_bytes(path)
                 except FileNotFoundError:
                     continue  # the sweep has just deleted it
                 held.add(hashlib.md5(content[: content_bytes(len(content))]).hexdigest())

@@ -49,7 +49,7 @@ def test_a_copy_of_a_cluster_leaves_the_original_alone(formed: Cluster, tmp_path
     copy = Cluster(tmp_path / "copy")
     formed.nodes += copy.nodes
     for node, twin in zip(originals, copy.nodes, strict=True):
-        shutil.copytree(node.data_dir, twin.data_dir)
+        shutil.copytree(node.data_dir, twin.data_dir, symlinks=True)
     layout = (first.directory / "layout.json").read_bytes()
     formed.start(first, second)
     copy.nodes[2].start(wait=False).reason("Unless this node is a copy")  # although its original is down

@@ -12,7 +12,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from bleepstore.cluster.greetings import hello
 from tests.support.cluster import Cluster, RunningNode
-from tests.support.damage import flip
+from tests.support.damage import flip, stored_at
 from tests.support.waiting import PATIENCE_S, eventually, wait_until
 from tests.system.cluster.faults import operate
 from tests.system.cluster.operating import assert_serves, fill, healthy, status, wait_for_storage
@@ -81,7 +81,7 @@ class Operator:
     def flip_bits(self, node: RunningNode, other: RunningNode) -> None:
         node.kill9()
         for path in self._disks(node)[0].glob("fragments/*/*/*/*"):
-            flip(path, random.Random(path.name).randrange(path.stat().st_size))
+            flip(path, random.Random(path.name).randrange(stored_at(path)[2]))
         self.cluster.start(node)
         operate(node, "scrub")
 

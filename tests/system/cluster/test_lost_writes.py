@@ -62,7 +62,7 @@ def test_a_voter_that_has_lost_commits_recovers_one_machine(tmp_path: Path) -> N
         wait_until(lambda: voters.holds(0, kept["kept/3"]), "the voter to have the rows")
         machine.terminate()
         survivor, *others = map(voters.directory, range(3))
-        earlier = shutil.copytree(survivor, tmp_path / "earlier")
+        earlier = shutil.copytree(survivor, tmp_path / "earlier", symlinks=True)
         lost = fill(machine.start(), "lost", 6)
         machine.kill9()
         shutil.copy(survivor / "stamp", earlier)  # the voter passes for a current one, as it would after a power cut

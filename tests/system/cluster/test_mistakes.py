@@ -74,7 +74,7 @@ def test_a_second_node_with_the_id_or_a_copy_of_the_directory_of_a_member(formed
     twin.start(wait=False).wait_for("waiting", "two nodes have the id node2")
     twin.wipe()
     second.terminate()
-    shutil.copytree(second.data_dir, twin.data_dir)
+    shutil.copytree(second.data_dir, twin.data_dir, symlinks=True)
     second.start()
     twin.start(wait=False).wait_for("refused", "two nodes have the id node2")
     second.assert_intact()
@@ -273,7 +273,7 @@ def test_the_status_is_not_healthy_while_the_disks_do_not_match_the_metadata(unf
 def _snapshot(cluster: Cluster, folder: Path, node: RunningNode) -> None:
     """Copy a node's directory, and run the node until the first node has heard that it is newer than the copy."""
     node.kill9()
-    shutil.copytree(node.data_dir, folder / "snapshot")
+    shutil.copytree(node.data_dir, folder / "snapshot", symlinks=True)
     counter = node.state().counter
     _wait_until_seen(cluster, node.start(), counter)
 

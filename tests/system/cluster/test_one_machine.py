@@ -192,7 +192,7 @@ def test_commands_say_why_they_cannot_reach_the_metadata(machine: Machine) -> No
 def test_a_voter_on_a_disk_restored_from_a_snapshot_is_replaced(machine: Machine, tmp_path: Path) -> None:
     first = machine.disks[0]
     machine.kill9()
-    shutil.copytree(first, tmp_path / "snapshot")
+    shutil.copytree(first, tmp_path / "snapshot", symlinks=True)
     (old,) = (path.name for path in first.glob("raft/voter-*"))
     machine.start().kill9()
     shutil.rmtree(first)

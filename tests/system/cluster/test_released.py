@@ -27,6 +27,7 @@ import pytest
 from bleepstore.cluster.greetings import hello
 from tests.support import gateways, tiered_cluster, tiers
 from tests.support.cluster import Cluster
+from tests.support.damage import stored_bytes
 from tests.support.guard.long_timeouts import real_timeouts
 from tests.support.one_machine import Machine
 from tests.support.origins import keys_in
@@ -195,7 +196,7 @@ def tiered_cluster_in(folder: Path, service: RunningServer, environ: dict[str, s
 def blobs_with_a_repeated_position(folder: Path) -> int:
     positions = defaultdict(set)
     for path in folder.glob("data/*/cluster/disk/fragments/2+1/*/*/*"):
-        positions[path.name].add(path.read_bytes()[POSITION_AT])
+        positions[path.name].add(stored_bytes(path)[POSITION_AT])
     return sum(len(each) < 3 for each in positions.values())
 
 

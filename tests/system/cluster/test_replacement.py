@@ -114,16 +114,16 @@ def test_a_new_machine_replaces_a_dead_one_although_the_command_is_killed_at_eve
 def test_a_node_restored_from_a_snapshot_keeps_its_blobs(filled: Filled, tmp_path: Path) -> None:
     first, second, third = filled.nodes
     third.kill9()
-    shutil.copytree(third.data_dir, tmp_path / "snapshot")
+    shutil.copytree(third.data_dir, tmp_path / "snapshot", symlinks=True)
     counter = third.state().counter
     filled.cluster.start(third)
     wait_until(lambda: second.state().seen.get(third.state().incarnation, 0) > counter, "the node to be seen again")
     filled.objects.update(fill(first, "later"))
     third.wipe()
     (tmp_path / "snapshot").rename(third.data_dir)
-    inodes = {path: path.stat().st_ino for path in (third.disk / "fragments/copies").glob("*/*/*")}
+    inodes = {path: path.lstat().st_ino for path in (third.disk / "fragments/copies").glob("*/*/*")}
     third.start(wait=False).wait_for(hello.REFUSED, "restored from a snapshot")
     wait_until(lambda: status(first)["spare_voters"] == 0, "a leader")
     succeeds(first, *advised(fails(first, "cluster", "status"), "cluster replace", "restored from a snapshot"))
     filled.assert_whole()
-    assert inodes == {path: path.stat().st_ino for path in inodes}
+    assert inodes == {path: path.lstat().st_ino for path in inodes}

@@ -10,7 +10,7 @@ from random import Random
 import pytest
 
 from bleepstore import __version__
-from bleepstore.cluster.greetings.record_format import NEW, RecordFormat
+from bleepstore.storage.peers.record_format import NEW, RecordFormat
 from tests import ROOT
 from tests.api.s3.notified import webhooks
 from tests.support.cluster import SAMPLE, Cluster, RunningNode

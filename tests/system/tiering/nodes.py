@@ -95,6 +95,7 @@ class Cluster(Array):
     def ruin(self, ref):
         """Damage all fragments of a blob, and put it on the pending lists as the scrub would."""
         for file in self.fragments(ref):
+            file.unlink()  # it may be a link to a pack
             file.write_bytes(b"damaged")
         for member in self.holders(ref):
             self.pool.disk(member).add_pending(ref)

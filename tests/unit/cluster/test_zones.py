@@ -8,7 +8,7 @@ from itertools import product
 import pytest
 
 from bleepstore.cli.cluster import rendered
-from bleepstore.cluster.greetings import admission, record_format
+from bleepstore.cluster.greetings import admission
 from bleepstore.cluster.greetings.hello import Hello
 from bleepstore.cluster.membership import changes as membership, rebalance, zones as rules
 from bleepstore.cluster.membership.zones import voters_of
@@ -18,6 +18,7 @@ from bleepstore.config import ConfigError, load_config
 from bleepstore.storage.erasure import placement
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.layout import Layout, Node
+from bleepstore.storage.peers import record_format
 from tests.unit.cluster.layouts import THREE, disk, healed, node, nodes_of
 
 

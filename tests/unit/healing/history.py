@@ -34,7 +34,7 @@ from bleepstore.storage.erasure.disks.local import LocalDisk
 from bleepstore.storage.erasure.layout import Member, Node
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.erasure.reader import BlobReader
-from tests.support.damage import flip
+from tests.support.damage import flip, stored_at
 from tests.unit.core.world import World, md5
 from tests.unit.healing.rig import Process, killed_at
 
@@ -210,7 +210,7 @@ class History:
         if not chosen:
             return
         for _, file in chosen:
-            flip(file, self._dice.randrange(file.stat().st_size))
+            flip(file, self._dice.randrange(stored_at(file)[2]))
         reader = BlobReader(DiskCalls(self.another_pool()), ref)
         assert b"".join(reader) == body
         if {each.member for each in reader.damaged}.isdisjoint(dict(chosen)):

@@ -135,7 +135,7 @@ class Rig(Array):
     def snapshot(self, number: int) -> Callable[[], None]:
         """Copy a disk, and return a function that rolls the disk back to that copy."""
         path = self.paths[number]
-        copy = shutil.copytree(path, path.with_suffix(".snapshot"))
+        copy = shutil.copytree(path, path.with_suffix(".snapshot"), symlinks=True)
 
         def roll_back() -> None:
             shutil.rmtree(path)

@@ -65,7 +65,7 @@ class Hello:
     operation: str = ""  # the id and the number of the newest commit in the node's database; see gaps.py
     operation_number: int = 0
     voter: str = ""  # the state of the node's rqlited, as JSON; see voter_reports.py
-    record_format: int = 0  # see record_format.py
+    record_format: int = 0  # see storage/peers/record_format.py
     zone: str = ""  # the setting `cluster.zone`; the layout may still have another
     cold_tier_error: str = ""  # why the node cannot read from the cold tier; see tiering/raft/read_check.py
     outsiders: str = ""  # the nodes that its URLs name but that are not members, as space-separated addresses

@@ -2,7 +2,7 @@
 
 DATA_DIR/node.json     {"format": 1, and the fields of NodeState by name}
 DATA_DIR/layout.json   the newest layout that the node knows, in case its disks are lost
-DATA_DIR/record-format-N   empty; see greetings/record_format.py
+DATA_DIR/record-format-N   empty; see storage/peers/record_format.py
 DATA_DIR/key-fingerprints, DATA_DIR/encrypts-by-default   see greetings/master_keys.py; the server writes the first
 DATA_DIR/raft/         rqlite's directory
 DATA_DIR/secret        only on a single machine: a generated secret for its voters

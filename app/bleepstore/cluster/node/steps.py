@@ -13,7 +13,7 @@ from logging import getLogger
 from typing import Any, Final
 
 from bleepstore import managed_rqlite
-from bleepstore.cluster.greetings import admission, derived_secret, hello, links, master_keys, neighbours, record_format
+from bleepstore.cluster.greetings import admission, derived_secret, hello, links, master_keys, neighbours
 from bleepstore.cluster.greetings.hello import Hello
 from bleepstore.cluster.greetings.neighbours import Answers, Neighbours, greetings
 from bleepstore.cluster.membership import founding
@@ -35,6 +35,7 @@ from bleepstore.storage.erasure.disks import routes
 from bleepstore.storage.erasure.layout import Layout, Member, Node, UnreadableLayout
 from bleepstore.storage.erasure.pool import Pool
 from bleepstore.storage.local import files
+from bleepstore.storage.peers import record_format
 from bleepstore.storage.peers.errors import PeerUnavailable, RemoteError
 from bleepstore.storage.peers.handshake import Identity
 from bleepstore.storage.peers.server import PeerServer

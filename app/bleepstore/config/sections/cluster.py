@@ -81,6 +81,9 @@ class Erasure:
     parity: int | Auto = setting(
         "auto", AutoOr(Integer(1, PARITY_MAX)), "parity fragments per blob, which is how many disks may be lost"
     )
+    packs: bool = setting(
+        True, Flag(), "append small fragments to shared files, on ext4 and XFS; false: a file for each"
+    )
     scrub_every_days: int = setting(30, Integer(0, 3_650), "days between automatic scrubs of each disk; 0: disabled")
     scrub_bytes_per_s: int = setting(
         32 << 20, Size(1, 1 << 40), "bytes per second that an automatic scrub reads from each disk"

@@ -25,9 +25,7 @@ from bleepstore.storage.erasure.scan import scan
 from bleepstore.storage.erasure.write_buffers import WriteBuffers
 from bleepstore.storage.erasure.writer import ErasureWriter, plan_for
 
-GARBAGE_GRACE_S: Final = (
-    3_600  # a download opens its files again and again, so it has this long to finish after a delete
-)
+GARBAGE_GRACE_S: Final = 3_600  # a download keeps reopening its fragments, so it has this long after a delete
 CHECK_EVERY_S: Final = 2.0
 CHECK_WAIT_MAX_S: Final = 0.7
 NAMED_MAX: Final = 8  # disks that a health report names

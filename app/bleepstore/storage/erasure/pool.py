@@ -29,6 +29,7 @@ from bleepstore.storage.erasure.disks import directory
 from bleepstore.storage.erasure.disks.local import HUNG_S, LocalDisk
 from bleepstore.storage.erasure.layout import LAYOUT_FILE, Layout, Member, UnreadableLayout
 from bleepstore.storage.erasure.mount_point import MountPoint
+from bleepstore.storage.peers.record_format import PACKS, RecordFormat
 
 if TYPE_CHECKING:
     from bleepstore.storage.erasure.disks.remote import RemoteDisks
@@ -63,6 +64,7 @@ class Pool:
         layout_file: str | None = None,
         reserve_bytes: int | None = None,
         writes_directly: bool = True,
+        may_pack: Callable[[], bool] = lambda: True,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
         self.node = node
@@ -75,6 +77,7 @@ class Pool:
             LocalDisk,
             reserve_bytes=reserve_bytes,
             writes_directly=writes_directly,
+            may_pack=may_pack,
             buffers=Buffers(),
             monotonic=monotonic,
         )
@@ -96,6 +99,7 @@ class Pool:
             from bleepstore.storage.erasure.disks.remote import RemoteDisks  # imported late: one machine needs no TLS
 
             remote = RemoteDisks(config)
+        packs = RecordFormat(config.cluster.data_dir, PACKS)
         return cls(
             storage.erasure.disks,
             node=config.cluster.node_id if config.is_cluster else "",
@@ -106,6 +110,7 @@ class Pool:
             layout_file=os.path.join(config.cluster.data_dir, LAYOUT_FILE) if config.is_cluster else None,
             reserve_bytes=chosen(storage.reserve_bytes, None),
             writes_directly=storage.local.direct_writes,
+            may_pack=lambda: storage.erasure.packs and (not config.is_cluster or packs.is_shared()),
         )
 
     # -- opening and the layout ----------------------------------------------------------------------------------

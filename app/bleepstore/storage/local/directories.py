@@ -159,10 +159,10 @@ class LocalDirectories:
                 os.rename(temporary, path)
                 break
             except FileNotFoundError:
-                if files.exists(path):
+                if files.exists(path, follows_link=False):
                     break  # the rename succeeded: NFS retransmits a request whose reply was lost
                 self.require()
-                if not files.exists(temporary):
+                if not files.exists(temporary, follows_link=False):
                     raise ServiceUnavailable("Another process removed a file while it was being written.") from None
                 self._durable.difference_update(below_blobs)  # another process removed the empty directories
         else:

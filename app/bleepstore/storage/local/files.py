@@ -33,13 +33,23 @@ def as_s3_errors() -> Iterator[None]:
         raise ServiceUnavailable(f"The storage is not available: {reason}.") from error
 
 
-def exists(path: str) -> bool:
+def exists(path: str, *, follows_link: bool = True) -> bool:
     """Return whether a path exists. Unlike `os.path.exists`, raise OSError if that cannot be determined."""
     try:
-        os.stat(path)
+        os.stat(path, follow_symlinks=follows_link)
     except FileNotFoundError, NotADirectoryError:
         return False
     return True
+
+
+def link_at(path: str) -> str | None:
+    """Return the text of a symbolic link, or None if the path is missing or is something else. Raises: OSError."""
+    try:
+        return os.readlink(path)
+    except OSError as error:
+        if error.errno not in (errno.ENOENT, errno.ENOTDIR, errno.EINVAL):
+            raise
+        return None
 
 
 def names(directory: str) -> list[str]:

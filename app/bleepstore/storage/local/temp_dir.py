@@ -19,7 +19,7 @@ import threading
 from contextlib import suppress
 
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.storage.local.files import files, names, unlink
+from bleepstore.storage.local.files import names, unlink
 from bleepstore.util import file_modes
 
 LOCK = "lock"
@@ -149,7 +149,7 @@ def _remove(directory: str) -> int:
 
     The lock file is deleted last, so that other processes stay locked out until the end.
     """
-    left = [name for name, _, _ in files(directory) if _FILE.fullmatch(name)]
+    left = [name for name in names(directory) if _FILE.fullmatch(name) and not os.path.isdir(f"{directory}/{name}")]
     for name in left:
         unlink(os.path.join(directory, name))
     unlink(os.path.join(directory, LOCK))

@@ -20,7 +20,7 @@ import pytest
 from tests.conftest import StartServer
 from tests.support.advice import advised
 from tests.support.cluster import Cluster
-from tests.support.damage import flip
+from tests.support.damage import flip, stored_bytes
 from tests.support.pools import Disks
 from tests.support.servers import RunningServer
 from tests.support.waiting import eventually
@@ -213,7 +213,7 @@ def test_the_commands_work_on_a_node_of_a_cluster(tmp_path: Path) -> None:
         files[1].unlink()
         done = second.run("scrub", "--json")
         assert (done.returncode, json.loads(done.stdout)["fragments_damaged"]) == (0, 1), done.stdout + done.stderr
-        assert files[1].exists()
+        assert stored_bytes(files[1])
         (tmp_path / "new").mkdir()
         for arguments in (("add", tmp_path / "new"), ("remove", files[0].parents[4])):
             done = second.run("disk", *map(str, arguments))
@@ -229,11 +229,11 @@ def test_scrub_repairs_damage_and_its_exit_code_tells_of_loss(start_server: Star
     server = start_server(*flags(disks))
     fill(server, 2)
     first, second = sorted(each.name for each in disks.paths[0].glob("fragments/*/*/*/*"))
-    intact = disks.files(0, first)[0].read_bytes()
+    intact = stored_bytes(disks.files(0, first)[0])
     disks.corrupt(0, first)
     report = json.loads(run(server, "scrub", "--json"))
     assert (report["fragments_damaged"], report["healthy"], report["tolerated_disks"]) == (1, True, 2)
-    assert disks.files(0, first)[0].read_bytes() == intact
+    assert stored_bytes(disks.files(0, first)[0]) == intact
     for number in range(3):
         flip(disks.files(number, second)[0], 0)
     assert f"blob {second}): " in run(server, "scrub", status=3)  # on the line that names the object

@@ -83,7 +83,7 @@ def test_a_directory_that_is_listed_twice_or_inside_another_is_refused(tmp_path:
 def test_a_copied_disk_is_refused_and_a_running_pool_keeps_the_original(disks: Disks) -> None:
     copy = disks.root / "copy"
     running = opened(disks, [copy, *disks.paths])
-    shutil.copytree(disks.path(1), copy)
+    shutil.copytree(disks.path(1), copy, symlinks=True)
     assert_refused(disks, disks.another_pool([*disks.paths, copy]).open, "same disk, so one is a copy")
     running.refresh()
     assert sorted(Path(disk.path) for disk in running.local_disks()) == disks.paths

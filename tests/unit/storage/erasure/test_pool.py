@@ -214,7 +214,7 @@ def test_an_added_disk_is_found_at_its_recorded_path_but_not_by_a_copy_of_the_po
     started.open()
     assert (running.is_up(added), started.is_up(added)) == (True, True)
 
-    copy = disks.another_pool([shutil.copytree(path, path.with_suffix(".copy")) for path in disks.paths])
+    copy = disks.another_pool([shutil.copytree(path, path.with_suffix(".copy"), symlinks=True) for path in disks.paths])
     copy.open()
     assert not copy.is_up(added)
     with pytest.raises(PoolRefused, match=r"not listed in storage\.erasure\.disks"):

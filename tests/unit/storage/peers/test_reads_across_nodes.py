@@ -22,7 +22,7 @@ from bleepstore.storage.peers import server
 from bleepstore.storage.peers.handshake import Identity
 from bleepstore.storage.peers.wire import CONTINUES, request_line
 from tests.contract.storage_contract import read_all
-from tests.support.damage import flip
+from tests.support.damage import flip, stored_bytes
 from tests.support.erasure import lift_timeouts
 from tests.support.peers import CALLER, Listener, Relay
 from tests.support.waiting import NEVER_S, eventually
@@ -60,7 +60,7 @@ class Nodes(ExitStack):
         with self.storage.restore(BlobRef(f"{number:02x}" + "0" * 30), len(content)) as writer:
             writer.write(content)
             ref = writer.commit()
-        self.file(CALLER.node, ref).read_bytes()
+        stored_bytes(self.file(CALLER.node, ref))
         if self.storage.pool.local_disks()[0].read_at_once(ref, Code(2, 2), 0, 1) is None:
             pytest.skip("this file system cannot read without blocking: use ext4 or XFS for temporary files")
         return ref

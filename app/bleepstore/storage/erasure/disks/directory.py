@@ -3,6 +3,8 @@
     disk.json                   a sealed document (../sealed.py): {"checksum": "…", "format": 1, "id": "5be2…"}
     documents/layout            the layout, and other small documents
     fragments/4+2/4/f/4f0c…     a fragment (fragment.py); copies are in fragments/copies
+    fragments/packs/7d/7d31…    a pack of small fragments, each of which has a link in place of its file (pack.py)
+    fragments/packs/unsettled/  an empty file for each pack whose links are not yet durable
     pending/4f/4f0c…            an empty file for each blob that needs healing
     tmp/812-9b1f…/              temporary files of one process (local/temp_dir.py)
     blobs/4/f/4f0c…             only if the directory belonged to the `local` backend: a copy without checksums
@@ -33,8 +35,10 @@ from bleepstore.storage.local.temp_dir import LockedDirectory
 from bleepstore.util import durable_files, file_modes
 
 FORMAT: Final = 1
+FORMAT_WITH_PACKS: Final = 2
 IDENTITY: Final = "disk.json"
 DOCUMENTS, FRAGMENTS, PENDING, TMP, BLOBS = "documents", "fragments", "pending", "tmp", "blobs"
+PACKS: Final = f"{FRAGMENTS}/packs"
 
 _TOP_LEVEL: Final = (DOCUMENTS, FRAGMENTS, PENDING, TMP)
 # Entries that a file system or the server itself may put in a directory before it becomes a disk.
@@ -54,7 +58,7 @@ def read_id(root: str) -> str | None:
     if text is None:
         return None
     try:
-        disk_id = sealed.load(text, FORMAT).get("id")
+        disk_id = sealed.load(text, FORMAT_WITH_PACKS).get("id")
     except sealed.NewerFormat as error:
         raise NewerDisk(f"{path} {error}") from error
     except ValueError:
@@ -62,6 +66,18 @@ def read_id(root: str) -> str | None:
     if not disk_id or not isinstance(disk_id, str):
         raise PoolRefused(f"{path} is damaged: {_renewal_advice(root)}")
     return disk_id
+
+
+def format_of(root: str) -> int:
+    """Return the format of a disk whose `disk.json` is intact, or else 0. Raises: OSError."""
+    with suppress(ValueError):
+        return int(sealed.load(read_small(os.path.join(root, IDENTITY)) or b"", FORMAT_WITH_PACKS)["format"])
+    return 0
+
+
+def identity(disk_id: str, number: int) -> bytes:
+    """Return the content of `disk.json` in the format `number`."""
+    return sealed.dump({"id": disk_id}, number)
 
 
 def read_small(path: str) -> bytes | None:
@@ -106,7 +122,7 @@ def prepare(root: str, *, adopts_blobs: bool = False, pool: str | None = None) -
         make_top_level(root)
         disk_id = secrets.token_hex(16)
         with closing(LockedDirectory(os.path.join(root, TMP))) as own:
-            content = sealed.dump({"id": disk_id}, FORMAT)
+            content = identity(disk_id, FORMAT_WITH_PACKS if files.exists(os.path.join(root, PACKS)) else FORMAT)
             durable_files.replace(os.path.join(root, IDENTITY), content, os.path.join(own.path, disk_id))
         return disk_id
 

@@ -25,6 +25,7 @@ from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure import isa_l, memory
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
 from bleepstore.storage.erasure.disk import DiskUnavailable, Fragment, FragmentDamaged
+from bleepstore.storage.erasure.disks.pack import Extent
 from bleepstore.util import syscalls
 
 FORMAT: Final = 1
@@ -64,17 +65,19 @@ class Trailer:
 
 
 class Reader:
-    """Reads verified blocks from an open file, which the caller closes.
+    """Reads verified blocks from an open file, or from an `extent` of an open pack. The caller closes `fd`.
 
     If `may_block` is false, a read that the page cache cannot serve raises OSError. The constructor and the methods
     also raise FragmentDamaged, and DiskUnavailable if a newer release wrote the fragment.
     """
 
-    def __init__(self, fd: int, ref: BlobRef, code: Code, *, may_block: bool = True) -> None:
+    def __init__(
+        self, fd: int, ref: BlobRef, code: Code, extent: Extent | None = None, *, may_block: bool = True
+    ) -> None:
         self._fd, self._read_at = fd, _read_exactly if may_block else _read_cached
-        size_bytes = os.fstat(fd).st_size
+        self._base, size_bytes = (0, os.fstat(fd).st_size) if extent is None else (extent.start, extent.size_bytes)
         self._tail_start = max(0, size_bytes - _TAIL_BYTES)
-        self._tail = self._read_at(fd, self._tail_start, size_bytes - self._tail_start)
+        self._tail = self._read_at(fd, self._base + self._tail_start, size_bytes - self._tail_start)
         self.fragment = _parse_footer(self._tail[-FOOTER_BYTES:], ref, code)
         self._table_start = code.fragment_bytes(self.fragment.blob_bytes)
         if size_bytes != (expected_bytes := file_bytes(self._table_start)):
@@ -94,13 +97,15 @@ class Reader:
     def read_into(self, first_block: int, buffers: Sequence[memoryview]) -> None:
         """Fill one buffer, which must end with a block, or one buffer for each block, from the page cache."""
         size_bytes = sum(map(len, buffers))
-        if syscalls.read_cached(self._fd, buffers, first_block * BLOCK_BYTES) != size_bytes:
+        if syscalls.read_cached(self._fd, buffers, self._base + first_block * BLOCK_BYTES) != size_bytes:
             raise BlockingIOError
         self._verify(buffers, first_block, size_bytes)
 
     def _fetch(self, start: int, length: int) -> bytes:
         offset = start - self._tail_start
-        return self._tail[offset : offset + length] if offset >= 0 else self._read_at(self._fd, start, length)
+        if offset < 0:
+            return self._read_at(self._fd, self._base + start, length)
+        return self._tail[offset : offset + length]
 
     def _verify(self, buffers: Sequence[memoryview], first_block: int, size_bytes: int) -> None:
         crc32c, count = crc_function("CRC32C"), -(-size_bytes // BLOCK_BYTES)

@@ -1,6 +1,7 @@
 """A disk of this machine. directory.py shows its files.
 
 Files are written as the `local` backend writes blobs: under tmp/, with direct I/O, then fsynced and renamed.
+Small fragments are appended to packs instead (packs.py).
 """
 
 from __future__ import annotations
@@ -9,10 +10,10 @@ import errno
 import heapq
 import itertools
 import os
+import stat
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import nullcontext
-from dataclasses import dataclass
+from contextlib import contextmanager, nullcontext, suppress
 from typing import Final
 
 from bleepstore.domain.errors import SlowDown
@@ -37,15 +38,18 @@ from bleepstore.storage.erasure.disk import (
 )
 from bleepstore.storage.erasure.disks import fragment
 from bleepstore.storage.erasure.disks.directory import locked, read_small
-from bleepstore.storage.erasure.disks.file_writer import FileWriter
+from bleepstore.storage.erasure.disks.pack import Extent
+from bleepstore.storage.erasure.disks.packs import Packs
 from bleepstore.storage.erasure.disks.tree import DiskFiles, references
+from bleepstore.storage.erasure.disks.writer import Destination, LocalFragmentWriter
 from bleepstore.storage.erasure.layout import SETS, Layout, NewerLayout, UnreadableLayout
 from bleepstore.storage.local import files
 from bleepstore.storage.local.temp_dir import remove_dead
-from bleepstore.util.syscalls import open_cached, stamp_cached
+from bleepstore.util.syscalls import link_cached, open_cached, stamp_cached
 
 HUNG_S: Final = 10.0  # a disk on which a call has taken this long counts as hung
 SETTLED_S: Final = 2.0  # longer than a step of any file system's timestamps
+REPLACEMENTS_MAX: Final = 10  # of a fragment during one read
 DELETE_MAX_S: Final = 0.2  # for one call of `delete_some`
 
 # Errors that concern one file. Linux file systems report corrupt metadata as EBADMSG or as EUCLEAN (117).
@@ -57,7 +61,7 @@ class LocalDisk(Disk):
     """The disk with the id `disk_id`, for as long as it is mounted at `path`. The constructor does no I/O.
 
     Methods raise ValueError for a malformed reference, code, position or name. `reserve_bytes` and `writes_directly`
-    have the same meaning as in the `local` backend.
+    have the same meaning as in the `local` backend. New packs are begun only if `may_pack()`.
     """
 
     def __init__(
@@ -67,6 +71,7 @@ class LocalDisk(Disk):
         *,
         reserve_bytes: int | None = None,
         writes_directly: bool = True,
+        may_pack: Callable[[], bool] = lambda: True,
         buffers: Buffers | None = None,
         monotonic: Callable[[], float] = time.monotonic,
     ) -> None:
@@ -76,13 +81,15 @@ class LocalDisk(Disk):
         self._writes_directly = writes_directly
         self._files = DiskFiles(self.path, disk_id, monotonic)
         self._layout_path = self._files.document_path(LAYOUT)
+        self._packs = Packs(self._files, may_pack, writes_directly=writes_directly)
         self._space = files.Space(self.path, reserve_bytes, monotonic)
         self._monotonic = monotonic
         # The stamp of the layout's file, when that stamp was first seen, and the version once it may be reused.
         self._layout_seen: tuple[object, float, int | None] = None, 0.0, None
 
     def close(self) -> None:
-        """Remove this process's temporary files. The disk can still be used afterwards."""
+        """Remove this process's temporary files, and settle its pack. The disk can still be used afterwards."""
+        self._packs.close()
         self._files.close()
 
     def clean_up(self) -> int:
@@ -121,34 +128,37 @@ class LocalDisk(Disk):
         self._files.fragment_path(ref, code)
         if not 0 <= position < code.width:
             raise ValueError(f"the code {code} has no fragment {position}")
-        size_bytes = fragment.file_bytes(size_hint) if size_hint else 0
+        target = Destination(self._buffers, self._writes_directly, self._space, self._files, self._packs, code)
         with self._files.call(is_write=True):
             self._files.require_for_write()
-            self._space.require(size_bytes)
-            target = _Destination(self._buffers, self._writes_directly, self._space, self._files, code)
-            file = FileWriter(target, ref, *self._files.create_temporary(), size_bytes)
-        return _Writer(self._files, file, fragment.Trailer(ref, code, position), self._current_version)
+            return LocalFragmentWriter(target, ref, position, size_hint, self._current_version)
 
     def read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes]:
         if first_block < 0 or not 0 <= count <= READ_BLOCKS_MAX:
             raise ValueError(f"cannot read {count} blocks from block {first_block}")
         with self._files.call():
-            found = self._read(ref, code, first_block, count)
-            if found is None:
+            with suppress(FragmentDamaged):
+                if found := self._read(ref, code, first_block, count):
+                    return found
+            self._packs.recover()  # the fragment's link may be missing or outdated
+            if (found := self._read(ref, code, first_block, count)) is None:
                 self._files.require()
                 raise FragmentMissing(f"the disk has no {code} fragment of blob {ref}")
             return found
 
     def open_at_once(self, ref: BlobRef, code: Code) -> CachedFragment | None:
-        fd = open_cached(self._files.fragment_path(ref, code))
+        path = self._files.fragment_path(ref, code)
         try:
-            return None if fd is None else _Cached(fd, ref, code)
+            extent = Extent.parse(link) if (link := link_cached(path)) else None
+            fd = open_cached(path if extent is None else self._files.pack_path(extent.pack))
+            return None if fd is None else _Cached(fd, ref, code, extent)
         except _OBSTACLES:
             return None
 
     def find(self, ref: BlobRef) -> Sequence[Fragment]:
         found, damage = [], None
         with self._files.call():
+            self._packs.recover()
             for code in self._files.codes():
                 try:
                     if result := self._read(ref, code, 0, 0):
@@ -168,10 +178,14 @@ class LocalDisk(Disk):
         with self._files.call(is_write=True):
             until_s = time.monotonic() + DELETE_MAX_S
             self._files.require()  # another disk at this path may hold a fragment that is still needed
+            self._packs.recover()
             codes = self._files.codes() if code is None else [code]
             for count, ref in enumerate(refs, 1):
                 for each in [None, *codes] if COPY in codes else codes:
-                    files.unlink(self._files.fragment_path(ref, each))
+                    path = self._files.fragment_path(ref, each)
+                    if each is not None and (link := files.link_at(path)) is not None:
+                        self._packs.erase(ref, each, link)  # first, or a crash would leave a record without a name
+                    files.unlink(path)
                 if time.monotonic() > until_s:
                     return count
         return len(refs)
@@ -181,6 +195,7 @@ class LocalDisk(Disk):
             raise ValueError(f"there is no set {set_number}")
         listed: dict[BlobRef, dict[Code, Listed]] = {}
         with self._files.errors():
+            self._packs.recover()
             # Callers take a short page for the last one, so files that are deleted meanwhile must be made up for.
             while wanted := PAGE_MAX - len(listed):
                 pages = self._names(f"{set_number:02x}", after, wanted)
@@ -280,24 +295,39 @@ class LocalDisk(Disk):
 
     def _read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
         path = self._files.fragment_path(ref, code)
-        # The fragment is tried again at the end, because it may have replaced the legacy file in the meantime.
-        for each in (path, self._files.fragment_path(ref, None), path) if code == COPY else (path,):
+        try:
+            found = self._read_fragment(path, ref, code, first_block, count)
+            if found is None and code == COPY:
+                found = _read_legacy(self._files.fragment_path(ref, None), first_block, count)
+                # The fragment may have replaced the legacy file in the meantime.
+                found = found or self._read_fragment(path, ref, code, first_block, count)
+        except OSError as error:
+            if error.errno not in _UNREADABLE:
+                raise
+            self._files.require()
+            raise FragmentDamaged(f"the file cannot be read: {error.strerror}") from error
+        return found
+
+    def _read_fragment(
+        self, path: str, ref: BlobRef, code: Code, first_block: int, count: int
+    ) -> tuple[Fragment, bytes] | None:
+        link = files.link_at(path)
+        for _ in range(REPLACEMENTS_MAX):
             try:
-                fd = os.open(each, os.O_RDONLY | os.O_CLOEXEC)
-                try:
-                    if each == path:
-                        return fragment.Reader(fd, ref, code).read(first_block, count)
-                    return fragment.read_legacy(fd, first_block, count)
-                finally:
-                    os.close(fd)
-            except FileNotFoundError:
-                continue
-            except OSError as error:
-                if error.errno not in _UNREADABLE:
+                extent = None if link is None else Extent.parse(link)
+                with _opened(path if extent is None else self._files.pack_path(extent.pack)) as fd:
+                    return fragment.Reader(fd, ref, code, extent).read(first_block, count)
+            except (FileNotFoundError, FragmentDamaged) as error:
+                # Unlike an open file, a record does not outlive the deletion or replacement of its fragment.
+                before, link = link, files.link_at(path)
+                if link != before:
+                    continue
+                if isinstance(error, FragmentDamaged):
                     raise
-                self._files.require()
-                raise FragmentDamaged(f"the file cannot be read: {error.strerror}") from error
-        return None
+                if link is None:
+                    return None
+                raise FragmentDamaged("the pack is missing") from error
+        raise FragmentDamaged("the fragment keeps changing")
 
     def _names(self, prefix: str, after: str, count: int) -> dict[Code | None, list[BlobRef]]:
         """Return a page of references from each directory of a set. The key None stands for the legacy files."""
@@ -307,11 +337,18 @@ class LocalDisk(Disk):
         return {None: legacy, **{c: _page(self._files.set_directory(prefix, c), prefix, after, count) for c in codes}}
 
     def _listed(self, ref: BlobRef, code: Code | None) -> Listed | None:
+        path = self._files.fragment_path(ref, code)
         try:
-            status = os.stat(self._files.fragment_path(ref, code))
+            status = os.stat(path, follow_symlinks=code is None)
         except FileNotFoundError:
             return self._listed(ref, COPY) if code is None else None
-        size_bytes = status.st_size if code is None else fragment.content_bytes(status.st_size)
+        size_bytes = status.st_size
+        if stat.S_ISLNK(status.st_mode):
+            if (link := files.link_at(path)) is None:
+                return self._listed(ref, code)
+            with suppress(FragmentDamaged):  # a read reports that
+                size_bytes = Extent.parse(link).size_bytes
+        size_bytes = size_bytes if code is None else fragment.content_bytes(size_bytes)
         return Listed(ref, code or COPY, size_bytes, status.st_mtime_ns // 1_000_000, is_legacy=code is None)
 
     def _all_pending(self) -> Iterator[str]:
@@ -320,9 +357,9 @@ class LocalDisk(Disk):
 
 
 class _Cached(CachedFragment):
-    def __init__(self, fd: int, ref: BlobRef, code: Code) -> None:
+    def __init__(self, fd: int, ref: BlobRef, code: Code, extent: Extent | None) -> None:
         self._fd = fd
-        self._reader = fragment.Reader(fd, ref, code, may_block=False)
+        self._reader = fragment.Reader(fd, ref, code, extent, may_block=False)
         self.fragment = self._reader.fragment
 
     def __del__(self) -> None:
@@ -342,57 +379,19 @@ class _Cached(CachedFragment):
         return True
 
 
-@dataclass(slots=True)
-class _Destination:
-    """Tells a `FileWriter` where its file belongs."""
-
-    buffers: Buffers
-    writes_directly: bool
-    space: files.Space
-    disk_files: DiskFiles
-    code: Code
-
-    def require_space(self, size_bytes: int) -> None:
-        self.space.require(size_bytes)
-
-    def move_in(self, temporary: str, ref: BlobRef) -> None:
-        self.disk_files.move_in(temporary, self.disk_files.fragment_path(ref, self.code))
-        if self.code == COPY:
-            files.unlink(self.disk_files.fragment_path(ref, None))
+@contextmanager
+def _opened(path: str) -> Iterator[int]:
+    fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        yield fd
+    finally:
+        os.close(fd)
 
 
-class _Writer(FragmentWriter):
-    def __init__(
-        self, disk_files: DiskFiles, file: FileWriter, trailer: fragment.Trailer, layout_version: Callable[[], int]
-    ) -> None:
-        self._files, self._file, self._trailer = disk_files, file, trailer
-        self._layout_version = layout_version
-        self._is_finished = False
-
-    def write(self, chunk: bytes | memoryview) -> None:
-        self._trailer.update(chunk)
-        self._append(chunk)
-
-    def finish(self, blob_bytes: int) -> None:
-        self._append(self._trailer.finish(blob_bytes))
-        self._is_finished = True
-
-    def commit(self) -> int:
-        if not self._is_finished:
-            raise ValueError("the fragment is not finished")
-        with self._files.call(is_write=True):
-            self._file.commit()
-        return self._layout_version()
-
-    def discard(self) -> None:
-        self._file.discard()
-
-    def _append(self, chunk: bytes | memoryview) -> None:
-        if self._is_finished:
-            raise ValueError("the fragment is already finished")
-        with self._files.call(is_write=True):
-            self._file.write(chunk)
-            self._file.pause()  # the next chunk may be long in coming
+def _read_legacy(path: str, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
+    with suppress(FileNotFoundError), _opened(path) as fd:
+        return fragment.read_legacy(fd, first_block, count)
+    return None
 
 
 def _page(directory: str, prefix: str, after: str, count: int) -> list[BlobRef]:

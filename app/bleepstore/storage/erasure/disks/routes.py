@@ -9,7 +9,6 @@ import re
 import threading
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
 from functools import partial
 from typing import Final
 
@@ -74,22 +73,28 @@ class _Routes:
     def call(
         self, operation: Callable[[Disk, Fields, memoryview], _Response], fields: Fields, data: memoryview, _: Session
     ) -> _Response:
-        with self._using(fields) as disk:
+        disk = self._begin_call(fields)
+        try:
             return operation(disk, fields, data)
+        finally:
+            self._end_call(disk)
 
     def read(self, fields: Fields, _data: memoryview, _: Session) -> Iterator[_Response]:
         """Answer with `count` blocks, and then with the following ones, as far as the field `end_block` if it is set."""
         ref, code = _ref(fields), _code(fields)
         first, count = _number(fields, "first_block"), _number(fields, "count", READ_BLOCKS_MAX)
         end = _number(fields, "end_block") if "end_block" in fields else first + count
-        with self._using(fields) as disk:
+        disk, has_more = self._begin_call(fields), True
+        try:
             cached = disk.open_at_once(ref, code) if first + count < end else None
-            while True:
+            while has_more:
                 count = max(0, min(count, end - first))
                 fragment, blocks = (cached and cached.read(first, count)) or disk.read(ref, code, first, count)
                 first += count
                 has_more = bool(blocks) and first < end
                 yield fragment._asdict() | ({CONTINUES: True} if has_more else {}), [blocks]
+        finally:
+            self._end_call(disk)
 
     def write(self, fields: Fields, data: memoryview, session: Session) -> _Response:
         try:
@@ -98,20 +103,19 @@ class _Routes:
             session.discard_upload()
             raise
 
-    @contextmanager
-    def _using(self, fields: Fields) -> Iterator[Disk]:
+    def _begin_call(self, fields: Fields) -> Disk:
         disk = self._pool.local_disk(_text(fields, "disk", _DISK_ID))
         with self._lock:
             if self._calls[disk.id] >= CALLS_PER_DISK_MAX:
                 raise DiskUnavailable(f"The disk {disk.id} has {CALLS_PER_DISK_MAX} unfinished operations.")
             self._calls[disk.id] += 1
-        try:
-            yield disk
-        finally:
-            with self._lock:
-                self._calls[disk.id] -= 1
-                if not self._calls[disk.id]:
-                    del self._calls[disk.id]
+        return disk
+
+    def _end_call(self, disk: Disk) -> None:
+        with self._lock:
+            self._calls[disk.id] -= 1
+            if not self._calls[disk.id]:
+                del self._calls[disk.id]
 
 
 def _write(session: Session, disk: Disk, fields: Fields, data: memoryview) -> _Response:

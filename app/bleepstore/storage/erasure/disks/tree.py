@@ -22,7 +22,10 @@ from bleepstore.storage.erasure.disks.directory import (
     DOCUMENTS,
     FRAGMENTS,
     IDENTITY,
+    PACKS,
     PENDING,
+    format_of,
+    identity,
     make_top_level,
     read_id,
 )
@@ -44,6 +47,7 @@ class DiskFiles(LocalDirectories):
         super().__init__(root, durable_files.sync_directory)
         self.blobs = f"{root}/{FRAGMENTS}"
         self.pending = f"{root}/{PENDING}"
+        self.unsettled = f"{root}/{PACKS}/unsettled"
         self._id = disk_id
         self._monotonic = monotonic
         self._verified: tuple[int, int, int] | None = None  # device, inode and change time of `disk.json`
@@ -107,6 +111,19 @@ class DiskFiles(LocalDirectories):
         """Recreate the top-level directories that a clean-up job or a copy has left out. Raises: OSError."""
         make_top_level(self.root, self.require)
 
+    def require_format(self, number: int) -> None:
+        """Raise the disk's format to `number`, so that releases which do not know it refuse the disk."""
+        if format_of(self.root) < number:
+            self.replace(f"{self.root}/{IDENTITY}", identity(self._id, number))
+
+    def link_temporary(self, text: str) -> str:
+        """Create a symbolic link among the temporary files, and return its path."""
+        temporary, fd = self.create_temporary()  # this makes sure of the directory
+        os.close(fd)
+        os.unlink(temporary)
+        os.symlink(text, temporary)
+        return temporary
+
     def create_temporary(self) -> tuple[str, int]:
         """Like `create`, with a name of its own, because two threads may write the same fragment."""
         return self.create(f"{next(self._numbers):032x}")
@@ -144,7 +161,7 @@ class DiskFiles(LocalDirectories):
 
     def _created_on_demand(self, directory: str) -> tuple[str, ...]:
         parent = directory.rpartition("/")[0] or "/"
-        return () if parent == self.root else (*self._created_on_demand(parent), directory)
+        return () if self.root in (directory, parent) else (*self._created_on_demand(parent), directory)
 
     # -- paths ---------------------------------------------------------------------------------------------------
 
@@ -166,6 +183,12 @@ class DiskFiles(LocalDirectories):
     def fragment_path(self, ref: BlobRef, code: Code | None) -> str:
         """Return the path of a blob's fragment in `code`, or of its legacy file if `code` is None."""
         return f"{self.set_directory(_checked(ref), code)}/{ref}"
+
+    def pack_path(self, name: str) -> str:
+        return f"{self.root}/{PACKS}/{name[:2]}/{name}"
+
+    def unsettled_path(self, name: str) -> str:
+        return f"{self.unsettled}/{name}"
 
     def pending_path(self, ref: BlobRef) -> str:
         return f"{self.pending}/{_checked(ref)[:2]}/{ref}"

@@ -1,4 +1,4 @@
-"""Tells a node's workers when every node understands this release's records in the metadata.
+"""Tells a node's workers when every node understands this release's records.
 
 Each greeting names the newest format that its node knows. When all members support a format, the supervisor creates an
 empty file in the data directory. A node that restarts while another is down therefore still knows it.
@@ -13,7 +13,8 @@ from typing import Final
 from bleepstore import runtime
 
 ACCOUNTS: Final = 6  # a tenant's account number in a bucket policy does not mean root
-NEW: Final = (ACCOUNTS,)  # the formats that some release which may serve beside this one does not know
+PACKS: Final = 7  # disks have packs, so their node cannot go back to an earlier release
+NEW: Final = (ACCOUNTS, PACKS)  # the formats that some release which may serve beside this one does not know
 NEWEST: Final = max(NEW)
 
 
