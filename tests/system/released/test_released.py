@@ -27,6 +27,7 @@ QUICK = "schema8-v0.4-local"  # the store that `make test` opens
 READ_WHOLE = ("schema5-local", QUICK)  # in the other stores, only the scrub reads all of the similar objects
 SIMILAR = ("schema5-memory", "schema8-v0.3-local", "schema8-v0.6-erasure")  # CI opens other stores of their schemas
 ERASURE = "schema8-v0.6-erasure"  # three disks with the code 2+1; the third was away when the last blob was written
+PACKED = "schema8-v0.36-erasure"  # the same, with small fragments in packs
 
 
 def _marks(name: str) -> list[pytest.MarkDecorator]:
@@ -104,6 +105,19 @@ def test_a_released_pool_is_served_without_any_one_disk(missing: int, tmp_path: 
     """The disk is missing from the first start, so the server can only use the fragments that the release wrote."""
     with restored(ERASURE, tmp_path) as server:
         shutil.rmtree(tmp_path / f"data/disk{missing}")
+        before = _dumped(tmp_path, _is_sampled)
+        assert differences(before, dump(server.start().client(), is_read=_is_sampled)) == []
+
+
+@pytest.mark.ci
+def test_the_links_of_released_packs_are_restored_from_their_tags(tmp_path: Path) -> None:
+    with restored(PACKED, tmp_path) as server:
+        links = [path for path in tmp_path.glob("data/disk?/fragments/*/*/*/*") if path.is_symlink()]
+        assert links
+        for path in links:
+            path.unlink()
+        for pack in tmp_path.glob("data/disk?/fragments/packs/??/*"):
+            (pack.parents[1] / "unsettled" / pack.name).touch()
         before = _dumped(tmp_path, _is_sampled)
         assert differences(before, dump(server.start().client(), is_read=_is_sampled)) == []
 

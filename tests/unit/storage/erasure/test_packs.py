@@ -159,6 +159,32 @@ def test_lost_links_return_before_the_disk_answers(disk: LocalDisk, disks: Disks
     assert eventually(lambda: not unsettled(disks))
 
 
+def test_a_disk_that_is_too_full_to_recover_deletes_but_calls_nothing_missing(disk: LocalDisk, disks: Disks) -> None:
+    def fail(*_: str) -> None:
+        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+    put_and_die(disk)
+    link(disks, REFS[0]).unlink()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(os, "symlink", fail)
+        with pytest.raises(SlowDown):
+            read(disk, REFS[0])
+        disk.delete(REFS[1])
+        assert read(disk, REFS[2]) == CONTENTS[REFS[2]]
+    assert stored(disk) == all_but(REFS[1])
+
+
+def test_no_reader_misses_a_fragment_while_another_is_recovering(disk: LocalDisk, disks: Disks) -> None:
+    put_and_die(disk)
+    lose_links(disks)
+    others = [LocalDisk(disk.path, disk.id, reserve_bytes=0) for _ in REFS]
+    with ThreadPoolExecutor(len(REFS)) as threads:
+        assert list(threads.map(read, others, REFS)) == list(CONTENTS.values())
+    assert eventually(lambda: stored(disk) == CONTENTS and not unsettled(disks))
+    for other in others:
+        other.close()
+
+
 def test_recovery_skips_erased_torn_and_damaged_records_and_keeps_a_replacement(disk: LocalDisk, disks: Disks) -> None:
     put_and_die(disk)
     (pack,), extents = pack_files(disks), [stored_at(link(disks, ref)) for ref in REFS]

@@ -178,7 +178,8 @@ class LocalDisk(Disk):
         with self._files.call(is_write=True):
             until_s = time.monotonic() + DELETE_MAX_S
             self._files.require()  # another disk at this path may hold a fragment that is still needed
-            self._packs.recover()
+            with suppress(OSError):  # on a full disk, recovery may need the space that this call frees
+                self._packs.recover()
             codes = self._files.codes() if code is None else [code]
             for count, ref in enumerate(refs, 1):
                 for each in [None, *codes] if COPY in codes else codes:

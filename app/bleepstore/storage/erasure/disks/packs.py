@@ -16,14 +16,13 @@ import secrets
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from copy import copy
 from functools import cached_property, partial
 from pathlib import Path
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.disk import DiskUnavailable, FragmentDamaged
@@ -75,6 +74,21 @@ class _OwnPack:
             with suppress(OSError):
                 files.set_direct(self.fd, is_direct=True)
 
+    def place(self, record: _Record) -> Tag:
+        """Give a record the next free extent, and complete it with its tag."""
+        tag = Tag(Extent(self.name, self.size_bytes, record.size_bytes), record.ref, record.code)
+        pack.put_tag(record.content, tag)
+        self.size_bytes = tag.extent.end
+        return tag
+
+    def write(self, records: Sequence[memoryview]) -> None:
+        """Append the records that have been placed, and make them durable. Raises: OSError, DiskUnavailable."""
+        if os.writev(self.fd, records) < sum(map(len, records)):
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        syscalls.fdatasync(self.fd)
+        if not self.is_in_place():
+            raise DiskUnavailable("A pack was removed while it was being written.")
+
     def is_in_place(self) -> bool:
         """Return False if the pack has been removed, its disk mounted anew, or this process forked. Raises: OSError."""
         if self.pid != os.getpid():
@@ -107,13 +121,15 @@ class Packs:
         with self._appending:
             if not record.is_done:
                 batch = [self._waiting.popleft() for _ in range(len(self._waiting))]
+                failure = None
                 try:
                     self._append(batch)
-                except (OSError, S3Error) as error:
-                    for each in batch:
-                        each.is_done, each.error = True, each.error if each.is_done else copy(error)
-        if record.error is not None or not record.is_done:
-            raise record.error or DiskUnavailable("A fragment could not be added to a pack.")
+                except Exception as error:
+                    failure = copy(error)  # without its traceback, which refers to the batch
+                for each in batch:
+                    each.is_done, each.error = True, failure
+        if record.error is not None:
+            raise copy(record.error)
 
     def close(self) -> None:
         with self._appending:
@@ -123,20 +139,17 @@ class Packs:
 
     def recover(self) -> None:
         """Restore the links of the unsettled packs that no process has any more."""
-        with ExitStack() as stack:
-            try:
-                stack.enter_context(directory.locked(self._files.unsettled))  # or a pack in recovery would seem in use
-            except FileNotFoundError:
-                return
-            for name in filter(pack.NAME.fullmatch, files.names(self._files.unsettled)):
-                self._recover(name)
+        for name in filter(pack.NAME.fullmatch, files.names(self._files.unsettled)):
+            if self._is_abandoned(name):
+                with directory.locked(self._files.unsettled):  # only now, so that a suspended process holds up nobody
+                    self._recover(name)
 
     def erase(self, ref: BlobRef, code: Code, link: str) -> None:
         """Give the space of a link's record back. A damaged link erases nothing, because it may name another record."""
         with self._opened(ref, code, link, os.O_RDWR) as found:
             if found is not None:
                 fd, extent = found
-                syscalls.punch_hole(fd, extent.start, extent.end - extent.start)
+                _punch(fd, extent)
                 self._remove_if_empty(fd, extent.pack)
 
     @contextmanager
@@ -171,11 +184,16 @@ class Packs:
         if self._own is not None and not self._own.is_in_place():
             self._abandon()
         own = self._own = self._own or _OwnPack(self._files, self._writes_directly)
+        tags = [own.place(record) for record in batch]
         try:
-            for record, tag in zip(batch, self._write(own, batch), strict=True):
+            own.write([record.content for record in batch])
+            for tag in tags:
                 self._link(tag)
-                record.is_done = True
         except BaseException:
+            for tag in tags:  # or recovery would have to link them, perhaps on a full disk
+                with suppress(OSError):
+                    if files.link_at(self._files.fragment_path(tag.ref, tag.code)) != str(tag.extent):
+                        _punch(own.fd, tag.extent)
             self._abandon()  # after a failed sync, the kernel no longer knows what is durable
             raise
         if own.size_bytes >= PACK_BYTES:
@@ -188,24 +206,6 @@ class Packs:
         if own is not None:
             os.close(own.fd)
 
-    def _write(self, own: _OwnPack, batch: Sequence[_Record]) -> list[Tag]:
-        start, tags = own.size_bytes, []
-        for record in batch:
-            tags.append(Tag(Extent(own.name, own.size_bytes, record.size_bytes), record.ref, record.code))
-            pack.put_tag(record.content, tags[-1])
-            own.size_bytes += len(record.content)
-        try:
-            if os.writev(own.fd, [record.content for record in batch]) < own.size_bytes - start:
-                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-            syscalls.fdatasync(own.fd)
-        except OSError:
-            with suppress(OSError):
-                os.ftruncate(own.fd, start)
-            raise
-        if not own.is_in_place():
-            raise DiskUnavailable("A pack was removed while it was being written.")
-        return tags
-
     def _link(self, tag: Tag) -> None:
         try:
             os.symlink(str(tag.extent), self._files.fragment_path(tag.ref, tag.code))
@@ -213,23 +213,25 @@ class Packs:
             with self.replacing(tag.ref, tag.code) as path:
                 self._files.move_in(self._files.link_temporary(str(tag.extent)), path)
 
+    def _is_abandoned(self, name: str) -> bool:
+        with suppress(FileNotFoundError, BlockingIOError), open(self._files.pack_path(name), "rb", buffering=0) as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+            return True
+        return False
+
     def _recover(self, name: str) -> None:
         try:
             fd = os.open(self._files.pack_path(name), os.O_RDONLY | os.O_CLOEXEC)
         except FileNotFoundError:
-            return
-        try:
-            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return  # it has been settled and emptied meanwhile
+        with open(fd, "rb", buffering=0):
             end = os.fstat(fd).st_size // PAGE_BYTES * PAGE_BYTES
             while end > 0:  # backwards, so that the later of two records for one fragment wins
                 tag = pack.read_tag(fd, name, end)
                 end = tag.extent.start if tag and self._restore(fd, tag) else end - PAGE_BYTES
-        except BaseException as error:
-            os.close(fd)
-            if not isinstance(error, BlockingIOError):
-                raise
-        else:
-            runtime.start_thread(partial(self._settle, fd, name))
+            with suppress(BlockingIOError):  # somebody else is settling the pack, or is about to recover it again
+                fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                runtime.start_thread(partial(self._settle, os.dup(fd), name))
 
     def _restore(self, fd: int, tag: Tag) -> bool:
         """Link a record unless its fragment exists. Return False if the record is torn or damaged."""
@@ -265,3 +267,7 @@ class Packs:
         # In this order, because a pack that is still unsettled can get more records.
         if not files.exists(self._files.unsettled_path(name)) and not syscalls.has_data(fd):
             files.unlink(self._files.pack_path(name))
+
+
+def _punch(fd: int, extent: Extent) -> None:
+    syscalls.punch_hole(fd, extent.start, extent.end - extent.start)
