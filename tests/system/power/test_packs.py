@@ -26,7 +26,8 @@ from tests.support.waiting import eventually
 from tests.system.power.disks import FILE_SYSTEMS, Kept, PoweredDisk
 
 CUTS = 9
-# Four threads store, replace and delete fragments. Each says "+" after a commit, and "-" before a deletion.
+# Four threads store, replace and delete fragments. Each says "+" after a commit, and "-" before a deletion. No sync
+# follows the very last link.
 WRITER = """
 import os, sys, threading
 from random import Random
@@ -35,21 +36,26 @@ from bleepstore.storage.erasure.disks import packs
 from bleepstore.storage.erasure.disks.local import LocalDisk
 packs.PACK_BYTES = 4 << 20
 disk = LocalDisk(sys.argv[1], sys.argv[2], reserve_bytes=0)
+def put(ref):
+    content = Random(ref).randbytes(int(ref[-4:], 16))
+    writer = disk.create(ref, COPY, 0, len(content))
+    writer.write(content)
+    writer.finish(len(content))
+    writer.commit()
+    os.write(1, f"+ {ref}\\n".encode())
 def work(dice):
     refs = [f"4{dice.getrandbits(2)}{dice.getrandbits(120):030x}" for _ in range(30)]
-    while ref := dice.choice(refs):
+    for ref in dice.choices(refs, k=50):
         if dice.random() < 0.2:
             os.write(1, f"- {ref}\\n".encode())
             disk.delete(ref)
-            continue
-        content = Random(ref).randbytes(int(ref[-4:], 16))
-        writer = disk.create(ref, COPY, 0, len(content))
-        writer.write(content)
-        writer.finish(len(content))
-        writer.commit()
-        os.write(1, f"+ {ref}\\n".encode())
-for number in range(4):
-    threading.Thread(target=work, args=(Random(f"{sys.argv[3]} {number}"),)).start()
+        else:
+            put(ref)
+threads = [threading.Thread(target=work, args=(Random(f"{sys.argv[3]} {each}"),)) for each in range(4)]
+for step in (threading.Thread.start, threading.Thread.join):
+    for thread in threads:
+        step(thread)
+put(f"40{int(sys.argv[3]):030x}")
 """
 
 
@@ -66,12 +72,13 @@ def test_every_committed_fragment_returns_although_cuts_lose_links(powered: Powe
     for number in range(CUTS):
         command = [sys.executable, "-c", WRITER, root, disk_id, str(number)]
         with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as writer:
-            lines = [writer.stdout.readline() for _ in range(dice.randrange(20, 300))]
-            writer.send_signal(signal.SIGKILL)
+            lines = [writer.stdout.readline() for _ in range(dice.randrange(20, 200))]
+            if is_interrupted := number % 2:
+                writer.send_signal(signal.SIGKILL)
             lines += writer.stdout.readlines()
         for sign, ref in map(str.split, lines):
             (committed.add if sign == "+" else committed.discard)(BlobRef(ref))
-        powered.cut(Kept.NOTHING if number % 3 else dice.choice(list(Kept)), dice)
+        powered.cut(dice.choice(list(Kept)) if is_interrupted else Kept.NOTHING, dice)
         lost_links += len(committed - {path.name for path in powered.path.glob("fragments/copies/*/*/*")})
         with closing(LocalDisk(root, disk_id)) as disk:
             for ref in sorted(committed):
