@@ -22,7 +22,7 @@ from bleepstore.storage.base import ObjectStorage
 from bleepstore.storage.buffers import BUFFER_BYTES, SCARCE_ABOVE, Buffers
 from bleepstore.storage.local.backend import LocalStorage
 from bleepstore.storage.local.files import GIB, MIB, default_reserve_bytes
-from bleepstore.util.syscalls import open_cached
+from bleepstore.util.page_cache import open_cached
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, LastingStorageContract, move_away, put, read_all
 from tests.support.components import require, require_root
 from tests.support.disks import mount_tmpfs, unmount

@@ -13,7 +13,7 @@ import pytest
 from bleepstore.origins.sources.base import Entry, ObjectChanged, OriginUnavailable, Unreadable
 from bleepstore.origins.sources.directory import source as directory
 from bleepstore.origins.sources.directory.walk import DEPTH_MAX, FORBIDDEN
-from bleepstore.util import syscalls
+from bleepstore.util import page_cache
 from tests.support.directory_source import LONG, at_once, listed, opened, raised, read, source_at
 from tests.support.origins import write_files
 from tests.support.process_tree import open_files
@@ -34,7 +34,7 @@ def root():
 @pytest.fixture(params=["native", "portable"])
 def source(request, root, monkeypatch):
     if request.param == "portable":
-        monkeypatch.setattr(syscalls, "_cached_opener_below", lambda: None)
+        monkeypatch.setattr(page_cache, "_cached_opener_below", lambda: None)
     return source_at(root)
 
 

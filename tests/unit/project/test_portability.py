@@ -1,4 +1,4 @@
-"""Only util/syscalls.py may use what some systems lack, or what behaves differently there."""
+"""Only util/syscalls.py and util/page_cache.py may use what some systems lack, or what behaves differently there."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ from tests.packaging.pythons.like_macos import LINUX_ONLY
 
 APP = ROOT / "app/bleepstore"
 DIFFERENT = {"os": "fsync|sendfile", "socket": "SOCK_SEQPACKET|SO_RCVLOWAT", "select": "POLLHUP", "sys": "platform"}
-# All but the first refuse to start on other systems, or use ctypes only for libraries and for Python's own functions.
+# All but the first two refuse to start on other systems, or use ctypes only for libraries and for Python's own functions.
 EXEMPT = (
     "util/syscalls.py",
+    "util/page_cache.py",
     "cluster/",
     "runtime/lifetime.py",
     "server/grpc_process.py",

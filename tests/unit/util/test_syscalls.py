@@ -17,7 +17,7 @@ import pytest
 from bleepstore.metadata.sqlite.connections import open_writer
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.storage.sqlite.backend import SqliteStorage
-from bleepstore.util import syscalls
+from bleepstore.util import page_cache, syscalls
 
 
 def failing(number):
@@ -83,7 +83,7 @@ def test_sqlite_would_flush_the_drive_on_macos(monkeypatch, tmp_path):
 
 def test_a_python_without_rwf_nowait_reads_from_the_page_cache_through_the_c_library(monkeypatch, tmp_path):
     monkeypatch.delattr(os, "RWF_NOWAIT", raising=False)
-    read_cached = runpy.run_path(syscalls.__file__)["read_cached"]
+    read_cached = runpy.run_path(page_cache.__file__)["read_cached"]
     (path := tmp_path / "file").write_bytes(b"0123456789")
     first, second = bytearray(3), bytearray(9)
     with path.open("rb") as file:

@@ -29,7 +29,7 @@ from bleepstore.domain.types import BlobRef, Body, FileSpan
 from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobWriter, ObjectStorage, RoomWriter
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
-from bleepstore.util import syscalls
+from bleepstore.util import page_cache, syscalls
 
 SALT_BYTES: Final = 16
 AT_ONCE_BYTES: Final = 4 * FRAME_BYTES  # the hub's chunks stay in the CPU's cache until they are sent
@@ -277,7 +277,9 @@ class DecryptingReader:
         if isinstance(body, bytes):
             return self.open(storage, ref)
         if isinstance(body, FileSpan):
-            self._cached_frames = _frames_of_file(syscalls.read_cached, body.fd, body.offset, body.offset + body.length)
+            self._cached_frames = _frames_of_file(
+                page_cache.read_cached, body.fd, body.offset, body.offset + body.length
+            )
         if self._left > CHUNK_MAX_BYTES or (plain := self.next_at_once(self._in_frames)) is None:
             return self
         self.close()

@@ -20,7 +20,7 @@ from bleepstore.domain.blocks import BLOCK_BYTES, BlockChecksums
 from bleepstore.domain.digests import Chunk, crc_function
 from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.types import Body, FileSpan
-from bleepstore.util import syscalls
+from bleepstore.util import page_cache
 
 
 class BlockReader:
@@ -91,7 +91,7 @@ class BlockReader:
             self._at = end
         elif self.span is not None and end - self._at <= AT_ONCE_CRC_MAX_BYTES:
             with suppress(OSError, DamagedData):  # `advance` waits for the disk, and decides
-                self._verify_file(end, syscalls.read_cached)
+                self._verify_file(end, page_cache.read_cached)
         return self._at == end
 
     def close(self) -> None:

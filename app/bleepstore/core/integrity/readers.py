@@ -21,7 +21,7 @@ from bleepstore.domain.types import Body, FileSpan, Part, Version
 from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.storage.base import CHUNK_MAX_BYTES
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
-from bleepstore.util import syscalls
+from bleepstore.util import page_cache, syscalls
 
 STEP_BYTES: Final = 8 << 20  # a thread hashes this much, and is then free for another request
 SLICE_BYTES: Final = 256 << 10  # small enough to stay in the CPU's cache between the read and the hash
@@ -161,10 +161,10 @@ def is_intact_at_once(body: Body, row: Version | Part) -> bool:
     buffer = BUFFERS.take()
     try:
         # A long read that misses the page cache fills it in a way that makes every later sendfile a few percent slower.
-        if body.length > SLICE_BYTES and not syscalls.read_cached(body.fd, (buffer[:1],), body.offset):
+        if body.length > SLICE_BYTES and not page_cache.read_cached(body.fd, (buffer[:1],), body.offset):
             return False
         room = buffer[: body.length]
-        return syscalls.read_cached(body.fd, (room,), body.offset) == body.length and is_intact(room, row)
+        return page_cache.read_cached(body.fd, (room,), body.offset) == body.length and is_intact(room, row)
     except OSError:
         return False
     finally:

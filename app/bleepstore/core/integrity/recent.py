@@ -14,7 +14,7 @@ from typing import Final
 from bleepstore.core.integrity.block_records import SECTION_BLOCKS, SECTION_BYTES, BlockRecords
 from bleepstore.domain.blocks import BLOCK_BYTES
 from bleepstore.domain.types import BlobRef, Body, FileSpan
-from bleepstore.util import syscalls
+from bleepstore.util import page_cache
 
 TRUST_S: Final = 600.0
 SECTIONS_MAX: Final = 16_384  # about 7 MB
@@ -71,7 +71,7 @@ class VerifiedFile:
             if (
                 section.stamp != stamp
                 or section.until_s <= now_s
-                or not syscalls.is_in_page_cache(self._fd, self._base + start, end - start)
+                or not page_cache.is_in_page_cache(self._fd, self._base + start, end - start)
             ):
                 sections.pop((self._ref, number), None)  # the coming read may also bring neighbours back from the disk
                 return False

@@ -19,7 +19,7 @@ from bleepstore.domain import multipart
 from bleepstore.domain.errors import BlobMissing, DamagedData, InternalError
 from bleepstore.domain.types import Body, Content, FileSpan, Lookup, Manifest, Part, Version
 from bleepstore.runtime.transfer_memory import BUDGET, SMALL_BYTES, Share
-from bleepstore.util import syscalls
+from bleepstore.util import page_cache
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -249,7 +249,7 @@ def loaded(span: FileSpan) -> Body:
     """Return the span's bytes and close it, if the page cache has them all. Otherwise return the span."""
     buffer = bytearray(span.length)
     try:
-        if syscalls.read_cached(span.fd, (buffer,), span.offset) < span.length:
+        if page_cache.read_cached(span.fd, (buffer,), span.offset) < span.length:
             return span
     except OSError:
         return span

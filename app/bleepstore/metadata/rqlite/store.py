@@ -10,12 +10,10 @@ binary value.
 from __future__ import annotations
 
 import os
-import re
 import secrets
 import time
-from base64 import b64decode
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from functools import cache, partial
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from typing import Any, Final, Self
 
 from bleepstore import runtime
@@ -36,6 +34,7 @@ from bleepstore.metadata.base import (
 from bleepstore.metadata.batching import Batcher
 from bleepstore.metadata.features.consistency import ASSUMED_BUCKET, NEEDS_CURRENT
 from bleepstore.metadata.properties import is_read_by_requests
+from bleepstore.metadata.rqlite.binding import bind, decode_results, decode_rows, without_returning
 from bleepstore.metadata.rqlite.cache import LIFETIME_S, CachedReads, RecentReads
 from bleepstore.metadata.rqlite.client import Query, RqliteClient, StatementFailed, rows_in
 from bleepstore.metadata.rqlite.keys import recover_keys
@@ -71,11 +70,6 @@ _TIER_TRIGGERS: Final = """
 SELECT name FROM sqlite_master WHERE type = 'trigger' AND name GLOB 'tier_*' AND tbl_name <> 'tier_hot'
 """
 _IS_TIERED: Final = ("SELECT 1 FROM sqlite_master WHERE name = 'tier_log'", "SELECT 1 FROM tier_log LIMIT 1")
-_NAMES: Final = re.compile(r":([a-z_]+)")
-_BINARY_PARAMETERS: Final = re.compile(r":(inline|payload)\b")
-_BINARY_COLUMNS: Final = re.compile(r"(?<=[ (])(?:data\.)?bytes(?=\s+FROM)")
-_LIKE_BYTES: Final = re.compile(r"\s*[xX]'")
-_RETURNING: Final = re.compile(r"\sRETURNING [\w, ]+\s*$")
 # The reads of requests wait for a batch on the hub, as look-ups do.
 _READS: Final = (
     "annotations", "bucket_quota", "identities", "identity", "list_buckets", "list_current", "list_notes",
@@ -315,7 +309,7 @@ class RqliteStore(RemoteSqlStore):
 
     def _query_all(self, queries: Sequence[Query]) -> list[list[Any] | Exception]:
         """Ask a quorum once, and return the rows of each query, or its error."""
-        bound = [_bound(*each) for each in queries]
+        bound = [bind(*each) for each in queries]
         if self._machine is None:
             found = self._client.query_all(bound, "linearizable")
         else:
@@ -323,17 +317,17 @@ class RqliteStore(RemoteSqlStore):
                 *found, after = self._client.query_all([*bound, _POSITION], "linearizable")
                 if "no such table" not in after.get("error", ""):  # before the first migration
                     confirm(_position(after))
-        return _results(queries, found)
+        return decode_results(queries, found)
 
     def _read_all(self, queries: Sequence[Query]) -> list[list[Any] | Exception]:
         """Like `_query_all`, but ask only the leader if it has everything that this machine has seen."""
         machine = self._above_floor
         if machine is not None and machine.is_confirmed:
-            floor, bound = machine.floor, [_bound(*each) for each in queries]
+            floor, bound = machine.floor, [bind(*each) for each in queries]
             before, *found, after = self._client.query_all([_POSITION, *bound, _POSITION], "weak")
             if _position(before) >= floor:
                 machine.note_read(_position(after))
-                return _results(queries, found)
+                return decode_results(queries, found)
         return self._query_all(queries)
 
     def read_current(self, sql: str, named: Params) -> list[Any]:
@@ -356,10 +350,10 @@ class RqliteStore(RemoteSqlStore):
         """Run look-ups on the leader without a quorum. Ask one if the leader lacks what this machine has already seen."""
         if machine.is_confirmed:
             floor = machine.floor
-            *found, (position, *_) = self._client.query(*_bound(with_number(sql, NEWEST), named), "weak")
+            *found, (position, *_) = self._client.query(*bind(with_number(sql, NEWEST), named), "weak")
             if position >= floor:
                 machine.note_read(position)
-                return _rows(sql, found)
+                return decode_rows(sql, found)
         return self.query(sql, named)
 
     def read(self, sql: str, named: Params) -> list[Any]:
@@ -373,22 +367,22 @@ class RqliteStore(RemoteSqlStore):
         if level == "linearizable":
             return self.query(sql, named)
         if level is not None:
-            return _rows(sql, self._client.query(*_bound(sql, named), level))
+            return decode_rows(sql, self._client.query(*bind(sql, named), level))
         if self._consistency == "session":
             last_write = self.newest
         # The node reads the latest operation number first, so the rows are at least as new as that operation.
-        found = self._client.query_nearby([_POSITION, _bound(sql, named)], is_fresh=self._consistency == "bounded")
+        found = self._client.query_nearby([_POSITION, bind(sql, named)], is_fresh=self._consistency == "bounded")
         if found is None or (found[0][0][0] or 0) < last_write:
             try:
                 return self.query(sql, named)
             except MetadataUnavailable:
                 if found is None or self._consistency == "session":
                     raise
-        return _rows(sql, found[1])
+        return decode_rows(sql, found[1])
 
     def transact(self, statements: Sequence[Statement]) -> Sequence[Any]:
         *steps, last = statements
-        queries = [*(_bound(_without_returning(sql), named) for sql, named in steps), _bound(*last)]
+        queries = [*(bind(without_returning(sql), named) for sql, named in steps), bind(*last)]
         try:
             results = self._client.execute(queries)
         except StatementFailed as failure:
@@ -453,68 +447,7 @@ def _position(result: dict[str, Any]) -> int:
     return rows_in(result)[0][0] or 0
 
 
-def _results(queries: Sequence[Query], found: Sequence[dict[str, Any]]) -> list[list[Any] | Exception]:
-    return [_rows_or_error(sql, result) for (sql, _), result in zip(queries, found, strict=True)]
-
-
 def _only(results: Sequence[list[Any] | Exception]) -> list[Any]:
     if isinstance(found := results[0], Exception):
         raise found
     return found
-
-
-def _rows_or_error(sql: str, result: dict[str, Any]) -> list[Any] | Exception:
-    try:
-        return _rows(sql, rows_in(result))
-    except MetadataUnavailable as error:
-        return error
-
-
-def _rows(sql: str, found: list[Any]) -> list[Any]:
-    if _has_binary_column(sql):  # a binary column is always the last one
-        for row in found:
-            row[-1] = None if row[-1] is None else b64decode(row[-1])
-    return [tuple(row) for row in found]
-
-
-@cache
-def _names(sql: str) -> frozenset[str]:
-    return frozenset(_NAMES.findall(sql))
-
-
-def _bound(sql: str, named: Mapping[str, Any]) -> Query:
-    """Return a statement with its parameters, ready to send to rqlite. Unused parameters are dropped.
-
-    rqlite would corrupt two kinds of value: `bytes` values, and strings that look like an SQL blob literal (x'…').
-    These values are sent hex-encoded, and the statement is rewritten to decode them. The exception is the parameter
-    `packed`, which is never empty. It is sent as a blob literal, which takes half the space in the Raft log.
-    """
-    used, sql = _names(sql), _unhex_parameters(sql)
-    sent = {name: value for name, value in named.items() if name in used}
-    for name, value in sent.items():
-        if isinstance(value, bytes):
-            sent[name] = f"x'{value.hex()}'" if name == "packed" else value.hex()
-        elif isinstance(value, str) and _LIKE_BYTES.match(value):
-            sent[name] = value.encode().hex()
-            sql = re.sub(rf":{name}\b", r"CAST(unhex(\g<0>) AS TEXT)", sql)
-    return sql, sent
-
-
-@cache
-def _without_returning(sql: str) -> str:
-    """Remove the RETURNING clause from a statement.
-
-    The clause is unsafe in rqlite: if a statement that has it fails, rqlite may still commit the rest of the
-    transaction.
-    """
-    return _RETURNING.sub("", sql)
-
-
-@cache
-def _unhex_parameters(sql: str) -> str:
-    return _BINARY_PARAMETERS.sub(r"unhex(:\1)", sql)
-
-
-@cache
-def _has_binary_column(sql: str) -> bool:
-    return _BINARY_COLUMNS.search(sql) is not None

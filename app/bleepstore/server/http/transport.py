@@ -15,7 +15,7 @@ from bleepstore.runtime.transfer_memory import SEND_QUEUES, Share
 from bleepstore.server.http.min_rate import MinReadRate
 from bleepstore.server.http.next_tick import NextTick
 from bleepstore.server.http.receiver import HEAD_RECEIVE_BYTES, Disconnected, Receiver
-from bleepstore.util import syscalls
+from bleepstore.util import page_cache, syscalls
 
 SENDFILE_SLICE_BYTES = 1 << 20
 CACHED_S = 0.05  # after a longer wait for the client, the page cache is checked again
@@ -201,7 +201,7 @@ def is_warm(fd: int, offset: int, count: int) -> bool:
     """
     try:
         for position in (offset, offset + count - 1):
-            syscalls.read_cached(fd, _PROBE, position)
+            page_cache.read_cached(fd, _PROBE, position)
     except BlockingIOError:
         return False
     except OSError:

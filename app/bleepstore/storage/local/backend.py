@@ -34,7 +34,7 @@ from bleepstore.storage.local.files import as_s3_errors
 from bleepstore.storage.local.temp_dir import remove_dead
 from bleepstore.storage.local.writer import LocalWriter
 from bleepstore.util import durable_files
-from bleepstore.util.syscalls import open_cached
+from bleepstore.util.page_cache import open_cached
 
 GARBAGE_GRACE_S = 60  # after looking up an object, a reader has this long to open the blobs of its later parts
 PROBE_EVERY_S = 2.0

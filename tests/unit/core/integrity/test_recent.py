@@ -13,7 +13,7 @@ from bleepstore.core.integrity.block_records import SECTION_BYTES
 from bleepstore.core.integrity.recent import TRUST_S, VerifiedBlobs, end_trust
 from bleepstore.domain.blocks import BLOCK_BYTES
 from bleepstore.domain.types import FileSpan
-from bleepstore.util import syscalls
+from bleepstore.util import page_cache, syscalls
 from tests.support.waiting import wait_until
 
 SIZE = 64 * BLOCK_BYTES
@@ -89,7 +89,7 @@ def test_trust_ends_when_the_file_changes(rig, change):
 def test_trust_ends_when_a_page_has_left_the_cache_even_if_it_comes_back(rig):
     rig.verify()
     os.posix_fadvise(rig.fd, 0, 0, os.POSIX_FADV_DONTNEED)
-    if syscalls.is_in_page_cache(rig.fd, 0, SIZE):
+    if page_cache.is_in_page_cache(rig.fd, 0, SIZE):
         pytest.skip("set TMPDIR to a directory on a disk, because this one is in memory")
     for at in (0, SIZE - 1):
         os.pread(rig.fd, 1, at)
@@ -106,7 +106,7 @@ def test_the_pages_of_another_users_file_do_not_pass_for_cached(rig):
     fd = os.open(f"/proc/self/fd/{rig.fd}", os.O_RDONLY)
     os.fchmod(fd, 0o644)
     program = (
-        "import os; from bleepstore.util.syscalls import is_in_page_cache as test; "
+        "import os; from bleepstore.util.page_cache import is_in_page_cache as test; "
         f"test({fd}, 0, 1); os.setuid(65534); print(test({fd}, {SIZE}, {SIZE}))"
     )
     try:

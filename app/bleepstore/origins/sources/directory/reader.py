@@ -16,7 +16,7 @@ from bleepstore import runtime
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable
 from bleepstore.origins.sources.directory.walk import has_token
 from bleepstore.runtime.transfer_memory import BUDGET
-from bleepstore.util import syscalls
+from bleepstore.util import page_cache
 
 # The largest read on the hub; small enough to stay in the CPU's cache until it is sent.
 AT_ONCE_BYTES: Final = 256 << 10
@@ -94,7 +94,7 @@ def _status(fd: int, token: str) -> os.stat_result:
 def _cached(fd: int, start: int, length: int) -> bytes | None:
     buffer = bytearray(length)
     try:
-        return bytes(buffer) if syscalls.read_cached(fd, (buffer,), start) == length else None
+        return bytes(buffer) if page_cache.read_cached(fd, (buffer,), start) == length else None
     except OSError:
         return None
 

@@ -18,7 +18,7 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.origins.sources.base import OriginUnavailable, Unreadable
-from bleepstore.util import syscalls
+from bleepstore.util import page_cache
 from bleepstore.util.mounts import contains, mount_of, mounts
 
 # A cached file on one of these is opened without waiting for a network or another process.
@@ -87,10 +87,10 @@ class Root:
         path = b"/".join(names)
         thread = get_ident()
         if (root_fd := self._held.get(thread)) is not None:
-            return syscalls.open_cached_below(root_fd, path)
-        if (root_fd := syscalls.open_cached_directory(self._encoded, local)) is None:
+            return page_cache.open_cached_below(root_fd, path)
+        if (root_fd := page_cache.open_cached_directory(self._encoded, local)) is None:
             return None
-        fd = syscalls.open_cached_below(root_fd, path)
+        fd = page_cache.open_cached_below(root_fd, path)
         self._held[thread] = root_fd
         runtime.after_turn(lambda: os.close(self._held.pop(thread)))
         return fd

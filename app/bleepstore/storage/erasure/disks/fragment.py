@@ -26,7 +26,7 @@ from bleepstore.storage.erasure import isa_l, memory
 from bleepstore.storage.erasure.code import BLOCK_BYTES, COPY, Code
 from bleepstore.storage.erasure.disk import DiskUnavailable, Fragment, FragmentDamaged
 from bleepstore.storage.erasure.disks.pack import Extent
-from bleepstore.util import syscalls
+from bleepstore.util import page_cache
 
 FORMAT: Final = 1
 MAGIC: Final = b"BSFR"
@@ -97,7 +97,7 @@ class Reader:
     def read_into(self, first_block: int, buffers: Sequence[memoryview]) -> None:
         """Fill one buffer, which must end with a block, or one buffer for each block, from the page cache."""
         size_bytes = sum(map(len, buffers))
-        if syscalls.read_cached(self._fd, buffers, self._base + first_block * BLOCK_BYTES) != size_bytes:
+        if page_cache.read_cached(self._fd, buffers, self._base + first_block * BLOCK_BYTES) != size_bytes:
             raise BlockingIOError
         self._verify(buffers, first_block, size_bytes)
 
@@ -180,6 +180,6 @@ def _read_exactly(fd: int, start: int, length: int) -> bytes:
 
 def _read_cached(fd: int, start: int, length: int) -> bytes:
     content = memory.blank(length) if length > _TAIL_BYTES else io.BytesIO(bytes(length))
-    if syscalls.read_cached(fd, [content.getbuffer()], start) != length:
+    if page_cache.read_cached(fd, [content.getbuffer()], start) != length:
         raise BlockingIOError
     return content.getvalue()

@@ -45,7 +45,7 @@ from bleepstore.storage.erasure.disks.writer import Destination, LocalFragmentWr
 from bleepstore.storage.erasure.layout import SETS, Layout, NewerLayout, UnreadableLayout
 from bleepstore.storage.local import files
 from bleepstore.storage.local.temp_dir import remove_dead
-from bleepstore.util.syscalls import link_cached, open_cached, stamp_cached
+from bleepstore.util.page_cache import link_cached, open_cached, stamp_cached
 
 HUNG_S: Final = 10.0  # a disk on which a call has taken this long counts as hung
 SETTLED_S: Final = 2.0  # longer than a step of any file system's timestamps

@@ -31,7 +31,7 @@ from bleepstore.storage.erasure.disks.pack import Extent, Tag
 from bleepstore.storage.erasure.disks.tree import DiskFiles
 from bleepstore.storage.local import files
 from bleepstore.storage.local.writer import PAGE_BYTES
-from bleepstore.util import mounts, syscalls
+from bleepstore.util import mounts, page_cache, syscalls
 
 PACKED_MAX_BYTES: Final = 256 << 10  # of a fragment; for a larger one, a file of its own costs little more
 PACK_BYTES: Final = 64 << 20  # a pack is settled once it has this size
@@ -93,7 +93,7 @@ class _OwnPack:
         """Return False if the pack has been removed, its disk mounted anew, or this process forked. Raises: OSError."""
         if self.pid != os.getpid():
             return False
-        if (stamp := syscalls.stamp_cached(self.path)) is not None:
+        if (stamp := page_cache.stamp_cached(self.path)) is not None:
             return stamp[:2] == self._identity
         with suppress(FileNotFoundError):
             status = os.stat(self.path)

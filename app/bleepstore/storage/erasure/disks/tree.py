@@ -31,7 +31,7 @@ from bleepstore.storage.erasure.disks.directory import (
 )
 from bleepstore.storage.local import files
 from bleepstore.storage.local.directories import LocalDirectories
-from bleepstore.util import durable_files, file_modes, syscalls
+from bleepstore.util import durable_files, file_modes, page_cache, syscalls
 
 _FOLDERS: Final = {COPY: "copies"} | {
     Code(data, parity): f"{data}+{parity}" for data in range(2, DATA_MAX + 1) for parity in range(PARITY_MAX + 1)
@@ -76,7 +76,7 @@ class DiskFiles(LocalDirectories):
 
     def require_for_write(self) -> None:
         """Like `require`, but ask the kernel's cache first. If the disk has failed, the write itself finds that out."""
-        if self._verified is None or syscalls.stamp_cached(f"{self.root}/{IDENTITY}") != self._verified:
+        if self._verified is None or page_cache.stamp_cached(f"{self.root}/{IDENTITY}") != self._verified:
             self.require()
 
     @contextmanager
