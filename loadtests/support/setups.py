@@ -125,6 +125,8 @@ def master_key() -> str:
 def bleepstore_environ(chosen: Setup, directory: Path) -> dict[str, str]:
     """Return the variables that BleepStore needs for a setup. The certificate is written to `directory`."""
     environ = {"BLEEPSTORE_ENCRYPTION_KEYS": master_key()} if chosen.sse or chosen.key else {}
+    if chosen.key:
+        environ["BLEEPSTORE_ENCRYPTION_BY_DEFAULT"] = "false"  # as in MinIO, the key alone encrypts nothing
     if chosen.tls:
         public, private = certificate(directory)
         environ |= {"BLEEPSTORE_SERVER_TLS_CERT_FILE": str(public), "BLEEPSTORE_SERVER_TLS_KEY_FILE": str(private)}

@@ -15,9 +15,10 @@ from bleepstore.s3.views import all_rules
 from loadtests.operations import servers
 from loadtests.operations.table import MINIO_LACKS, NOT_TIMED, OPERATIONS
 from loadtests.operations.templates import Ask, Caller, Operation
-from loadtests.support.checks import StageFailed
+from loadtests.support.checks import StageFailed, ask
 from loadtests.support.peers import OURS
 from loadtests.support.setups import PLAIN
+from loadtests.support.stage import Stage
 from tests.support import components
 
 
@@ -55,6 +56,12 @@ def test_every_routed_operation_is_either_timed_or_listed_as_left_out() -> None:
 
 def test_bleepstore_answers_every_request_of_the_table(caller: Caller) -> None:
     assert not "\n".join(refusals(caller))
+
+
+def test_the_master_key_alone_encrypts_nothing_as_in_minio(caller: Caller) -> None:
+    server = caller.server
+    answer = ask(server.target, server.signer.head("PUT", f"/{Stage(server).bucket('plain')}/key", 0))
+    assert (answer.status, answer.headers["x-amz-server-side-encryption"]) == (200, None)
 
 
 @pytest.mark.full
