@@ -43,11 +43,15 @@ def put_configuration(store: Store, bucket: Bucket, new: Configuration, permit: 
     Raises: InvalidArgument, InvalidRequest, NoSuchBucket.
     """
     replication.check(new)
+    subscribed, renew_at_s = set[str](), 0.0
     for attempt in attempts_at("the bucket's configuration"):
         if bucket.versioning is not Versioning.ENABLED:
             raise InvalidRequest("Versioning must be 'Enabled' on the bucket to apply a replication configuration.")
         resolved = replace(new, rules=tuple(_resolved(store, bucket, rule, permit) for rule in new.rules))
-        _subscribe(store, {consumer_name(bucket.name, each) for each in resolved.enabled})
+        names = {consumer_name(bucket.name, each) for each in resolved.enabled}
+        if names != subscribed or store.monotonic() >= renew_at_s:  # subscribing takes several commits
+            subscribed, renew_at_s = names, store.monotonic() + subscriptions.RENEW_EVERY_S
+            _subscribe(store, names)
         with suppress(ConditionalRequestConflict):
             store.metadata.put_document(
                 bucket.name, DOCUMENT, replication.dump(resolved), new_op_id(), bucket.generation

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from bleepstore.core.store import Store
 
 HISTORY: Final = "history"  # the consumer that keeps recent changes for replays and listeners
-RENEW_EVERY_S: Final = 20.0  # how often a caller who only reads the feed must subscribe to HISTORY
+RENEW_EVERY_S: Final = 20.0  # how often a caller must subscribe while no configuration needs its consumer
 LISTENED_FOR_MS: Final = 300_000  # after a renewal; this allows for clocks that disagree
 
 
