@@ -45,6 +45,7 @@ from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.observe.identity_log import IdentityLog, log_identity
 from bleepstore.runtime import paced
+from bleepstore.runtime.turns import Turns
 from bleepstore.util.sized_cache import PARSED_BYTES_PER_CHAR, Shared, SizedCache
 
 CACHED_MAX_BYTES: Final = 128 << 20  # the cached credentials of a process, with their policies
@@ -78,6 +79,7 @@ class Identities(Records):
     ) -> None:
         super().__init__(metadata, key, root, fixed, configured, openid)
         self.log = log  # called for every change, including rejected ones
+        self.turns = Turns()
         self._generation = -1
         self._known: SizedCache[tuple[str, str], tuple[Credential, float]] = SizedCache(CACHED_MAX_BYTES)
         self._refused: set[str] = set()

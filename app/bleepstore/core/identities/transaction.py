@@ -6,7 +6,8 @@ Each change is written in one commit. The commit fails if any record that the ch
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from contextlib import closing
 from dataclasses import replace
 from typing import Final
 
@@ -35,7 +36,6 @@ from bleepstore.domain.identity_errors import (
 )
 from bleepstore.domain.principals import ROOT
 from bleepstore.metadata.features.identities import IDENTITY_EDITS_MAX, IdentityEdit
-from bleepstore.runtime.back_off import give_way
 
 ATTEMPTS_MAX: Final = 20
 TAGS_MAX: Final = 50
@@ -145,7 +145,8 @@ def change[T](
     Raises: LimitExceeded, ConcurrentModification, and any error that `edit` raises.
     """
     try:
-        result = _commit(identities, edit)
+        with closing(identities.turns.attempts(ATTEMPTS_MAX)) as attempts:
+            result = _commit(identities, edit, attempts)
     except S3Error as error:
         identities.log(by, action, target, error.code)
         raise
@@ -153,9 +154,8 @@ def change[T](
     return result
 
 
-def _commit[T](identities: Identities, edit: Callable[[IdentityTransaction], T]) -> T:
-    for conflicts in range(ATTEMPTS_MAX):
-        give_way(conflicts)
+def _commit[T](identities: Identities, edit: Callable[[IdentityTransaction], T], attempts: Iterable[None]) -> T:
+    for _ in attempts:
         txn = IdentityTransaction(identities)
         result = edit(txn)
         edits = txn.edits()
