@@ -86,7 +86,7 @@ class Timing:
 def text(setup: Setup, servers: Sequence[str], rows: Sequence[Row]) -> str:
     """Return a table with the worst ratio to the first peer at the top, and a count of the rows that miss the aim."""
     aim, peers = AIM_REDUNDANT if setup.is_redundant else AIM, range(1, len(servers))
-    missed = [row for row in rows if peers and row.ratio(1) > aim]
+    missed = [row for row in rows if peers and round(row.ratio(1), 2) > aim]
 
     def lines() -> Iterator[list[str]]:
         yield [

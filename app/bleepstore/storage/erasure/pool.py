@@ -367,6 +367,8 @@ class Pool:
             self._settle()
         if found.disk and (found != before or not self._breaker.is_backing_off(found.disk.id)):
             self._recovered(found.disk)
+        if found.disk and found.is_used and self._assembly.layout and found.disk.id not in self._assembly.usable:
+            found.disk.close()  # it has left the pool, and open files would keep it from being unmounted
 
     def _settle(self, *, offered: Layout | None = None, is_strict: bool = False) -> None:
         with self._lock:

@@ -159,6 +159,23 @@ def test_lost_links_return_before_the_disk_answers(disk: LocalDisk, disks: Disks
     assert eventually(lambda: not unsettled(disks))
 
 
+@pytest.mark.parametrize("is_written_first", [False, True])
+def test_a_copy_without_links_gets_them_back_for_all_packs_but_not_for_deleted_fragments(
+    disk: LocalDisk, disks: Disks, is_written_first: bool
+) -> None:
+    for refs in (REFS[:4], REFS[4:7]):
+        put(disk, refs)
+        disk.close()
+    disk.delete(REFS[1])
+    assert (len(pack_files(disks)), unsettled(disks)) == (2, [])
+    subprocess.run(
+        ["find", disks.path(0), "-depth", "(", "-type", "l", "-o", "-name", "unsettled", ")", "-delete"], check=True
+    )
+    if is_written_first:
+        put(disk, REFS[7:])
+    assert stored(disk) == (all_but(REFS[1]) if is_written_first else all_but(REFS[1], REFS[7]))
+
+
 def test_a_disk_that_is_too_full_to_recover_deletes_but_calls_nothing_missing(disk: LocalDisk, disks: Disks) -> None:
     def fail(*_: str) -> None:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
@@ -216,7 +233,7 @@ def test_a_pack_inside_an_object_restores_nothing(disk: LocalDisk, disks: Disks)
     flip(pack, -30)  # its own tag, so that recovery looks at every page
     disk.close()
     lose_links(disks)
-    (disks.path(0) / "fragments/packs/unsettled" / pack.name).touch()
+    (disks.path(0) / "fragments/packs/canary").unlink()
     assert stored(disk) == {}
 
 
@@ -225,10 +242,9 @@ def test_a_pack_in_use_is_left_to_its_process_and_a_settled_one_can_be_recovered
     put(other)
     link(disks, REFS[0]).unlink()
     assert stored(disks.disk(0)) == all_but(REFS[0])
-    (marker,) = unsettled(disks)
     other.close()
     assert (stored(disks.disk(0)), unsettled(disks)) == (all_but(REFS[0]), [])
-    marker.touch()
+    (disks.path(0) / "fragments/packs/canary").unlink()
     assert stored(disks.disk(0)) == CONTENTS
 
 

@@ -3,6 +3,7 @@
 Each process appends to a pack of its own, and locks it. A fragment is durable once the pack is synced. Its link is not
 synced, so the pack is *unsettled* until the whole file system has been. If an unsettled pack has no lock, its links may
 have been lost, and **`recover` must run before the disk lists its fragments or calls one missing or damaged.**
+Tools that copy or tidy a disk may drop all links. The *canary* is one more link, and without it all packs are unsettled.
 
 Erasing a record punches a hole into its pack. A settled pack that has nothing else is removed, so none is ever rewritten.
 """
@@ -139,6 +140,8 @@ class Packs:
 
     def recover(self) -> None:
         """Restore the links of the unsettled packs that no process has any more."""
+        if not self._has_canary() and files.exists(self._files.packs):
+            self._create_canary()
         for name in filter(pack.NAME.fullmatch, files.names(self._files.unsettled)):
             if self._is_abandoned(name):
                 with directory.locked(self._files.unsettled):  # only now, so that a suspended process holds up nobody
@@ -183,6 +186,8 @@ class Packs:
         self._files.require_for_write()
         if self._own is not None and not self._own.is_in_place():
             self._abandon()
+        if self._own is None and not self._has_canary():
+            self._create_canary()
         own = self._own = self._own or _OwnPack(self._files, self._writes_directly)
         tags = [own.place(record) for record in batch]
         try:
@@ -199,6 +204,17 @@ class Packs:
         if own.size_bytes >= PACK_BYTES:
             runtime.start_thread(partial(self._settle, own.fd, own.name))
             self._own = None
+
+    def _has_canary(self) -> bool:
+        return files.link_at(self._files.canary) is not None
+
+    def _create_canary(self) -> None:
+        """First unsettle all packs, so that recovery restores the links that were lost with the canary."""
+        for prefix in files.names(self._files.packs):
+            for name in filter(pack.NAME.fullmatch, files.names(f"{self._files.packs}/{prefix}")):
+                if not files.exists(path := self._files.unsettled_path(name)):
+                    self._files.replace(path, b"")
+        self._files.move_in(self._files.link_temporary("nowhere"), self._files.canary)
 
     def _abandon(self) -> None:
         """Leave this process's pack to `recover`."""

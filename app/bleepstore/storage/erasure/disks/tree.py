@@ -47,7 +47,9 @@ class DiskFiles(LocalDirectories):
         super().__init__(root, durable_files.sync_directory)
         self.blobs = f"{root}/{FRAGMENTS}"
         self.pending = f"{root}/{PENDING}"
-        self.unsettled = f"{root}/{PACKS}/unsettled"
+        self.packs = f"{root}/{PACKS}"
+        self.unsettled = f"{self.packs}/unsettled"
+        self.canary = f"{self.packs}/canary"
         self._id = disk_id
         self._monotonic = monotonic
         self._verified: tuple[int, int, int] | None = None  # device, inode and change time of `disk.json`
@@ -185,7 +187,7 @@ class DiskFiles(LocalDirectories):
         return f"{self.set_directory(_checked(ref), code)}/{ref}"
 
     def pack_path(self, name: str) -> str:
-        return f"{self.root}/{PACKS}/{name[:2]}/{name}"
+        return f"{self.packs}/{name[:2]}/{name}"
 
     def unsettled_path(self, name: str) -> str:
         return f"{self.unsettled}/{name}"
