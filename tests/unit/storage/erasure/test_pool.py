@@ -24,6 +24,7 @@ from bleepstore.storage.erasure.pool import REFRESH_EVERY_S, PoolMissing
 from tests.contract.disk_contract import REF
 from tests.support.damage import flip
 from tests.support.pools import Disks, put_fragment, snapshot
+from tests.support.process_tree import open_files
 from tests.support.waiting import PATIENCE_S, eventually
 
 
@@ -95,6 +96,22 @@ def test_publish_counts_the_disks_that_answer_and_the_layout_never_goes_back(dis
     for offer in (disks.pool.adopt, disks.pool.publish):
         with pytest.raises(PoolRefused, match="belongs to the pool other"):
             offer(replace(old, version=9, pool="other"))
+
+
+def test_a_disk_that_has_left_the_pool_can_be_unmounted(tmp_path: Path) -> None:
+    def is_open(path: Path) -> bool:
+        return any(target.startswith(f"{path}/") for _, target in open_files())
+
+    with Disks(tmp_path, 4) as disks:
+        layout, staying = disks.pool.layout, [disks.member(number) for number in range(3)]
+        for number in (0, 3):
+            put_fragment(disks.disk(number), REF, b"content")
+        assert is_open(disks.path(3))
+        disks.pool.publish(
+            replace(placement.first_layout(layout.pool, Code(1, 1), staying), version=layout.version + 1)
+        )
+        assert eventually(lambda: disks.pool.refresh() and not is_open(disks.path(3)))
+        assert is_open(disks.path(0))
 
 
 def test_a_busy_pool_notices_changes_without_being_asked(disks: Disks) -> None:
