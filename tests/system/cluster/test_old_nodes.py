@@ -17,6 +17,7 @@ pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 
 LAST_REFUSED = "7db3fde3c2b9b80c4a8623b47aaad9f6b6bac2e6"  # 0.27.1
 EARLY = "04733c38b0e812907a3cb92d1bef594c37c84d20"  # 0.11.2
+PACKS = "BLEEPSTORE_STORAGE_ERASURE_PACKS"
 STEP = "Stop all such nodes, and upgrade them. To avoid an outage, upgrade the whole cluster to 0.28.1 first"
 
 
@@ -69,6 +70,7 @@ def test_an_old_node_cannot_found_or_join_and_stops_the_others_only_as_a_member(
     cluster, old = unformed, unpack_release(LAST_REFUSED, tmp_path / "old")
     first, second, third = cluster.nodes
     first.cwd = old  # it has the lowest id, and so would create the cluster
+    third.environ[PACKS] = "false"  # or its disk would keep the old release from starting
     for node in cluster.nodes:
         node.start(wait=False)
     first.reason("to be ready to form the cluster")
@@ -86,6 +88,7 @@ def test_an_old_node_cannot_found_or_join_and_stops_the_others_only_as_a_member(
     assert len(healthy(first)["nodes"]) == 3
     newcomer.kill9()
 
+    del third.environ[PACKS]
     switch(third, old)
     for node in (first, second):
         assert_gives_way(node)
