@@ -22,7 +22,7 @@ from tests.clients.tools.drivers import TIMEOUT_S, environment
 from tests.contract.storage_contract import FAR_FUTURE_MS, read_all
 from tests.support import storages
 from tests.support.components import require, require_aws_cli, require_mc
-from tests.support.damage import flip
+from tests.support.damage import flip, stored_at
 from tests.support.data_files import blob_files, paths_below
 from tests.support.tiers import command
 
@@ -76,11 +76,13 @@ class Files:
         return {
             path
             for path in paths_below(self._folder)
-            if "tmp" not in path.relative_to(self._folder).parts and len(path.name) >= 32 and path.is_file()
+            if {"tmp", "packs"}.isdisjoint(path.relative_to(self._folder).parts)
+            and len(path.name) >= 32
+            and not path.is_dir()
         }
 
     def damage(self, path, dice):
-        flip(path, dice.randrange(path.stat().st_size), dice.randrange(8))
+        flip(path, dice.randrange(stored_at(path)[2]), dice.randrange(8))
 
     def close(self):
         pass
