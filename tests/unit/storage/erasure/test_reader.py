@@ -19,7 +19,7 @@ from bleepstore.storage.erasure.fan_out import write_fragments
 from bleepstore.storage.erasure.locate import is_intact, locate
 from bleepstore.storage.erasure.reader import BlobReader
 from tests.contract.storage_contract import LONG, SHORT, put, read_all
-from tests.support.damage import flip
+from tests.support.damage import flip, stored_bytes
 from tests.support.erasure import Array, Arrays
 from tests.support.waiting import eventually, takes_at_least
 
@@ -38,7 +38,9 @@ def damage(array: Array, ref: BlobRef, size_bytes: int, random: Random) -> dict[
             case "delete":
                 file.unlink()
             case "truncate":
-                file.write_bytes(file.read_bytes()[: random.randrange(file.stat().st_size)])
+                content = stored_bytes(file)
+                file.unlink()  # it may be the link of a packed fragment
+                file.write_bytes(content[: random.randrange(len(content))])
             case "footer":
                 flip(file, -random.randint(1, 36))
             case "table":
@@ -120,9 +122,7 @@ def test_a_range_reads_only_the_blocks_that_contain_it(arrays: Arrays, first: in
 
 def test_a_cached_local_copy_is_read_at_once_unless_it_is_damaged(arrays: Arrays) -> None:
     array = arrays(1, 1)
-    ref = put(array.storage, SHORT)
-    if array.pool.disk(array.holders(ref)[0]).read_at_once(ref, COPY, 0, 1) is None:
-        pytest.skip("this file system cannot read without blocking: use ext4 or XFS for temporary files")
+    ref = cached(array, SHORT)
     assert array.storage.read_at_once(ref, 2, 5) == SHORT[2:7]
     assert array.storage.read_at_once(ref, 2, len(SHORT)) is None
     array.corrupt(array.holders(ref)[0], ref)
@@ -133,7 +133,7 @@ def cached(array: Array, content: bytes) -> BlobRef:
     """Store a blob, and bring its fragments into the page cache."""
     ref = put(array.storage, content)
     for member in array.holders(ref):
-        array.files(member, ref)[0].read_bytes()
+        stored_bytes(array.files(member, ref)[0])
     if array.storage.read_at_once(ref, 0, 1) is None:
         pytest.skip("this file system cannot read without blocking: use ext4 or XFS for temporary files")
     return ref
@@ -151,24 +151,23 @@ def test_cached_fragments_are_read_without_a_thread(arrays: Arrays, data: int, p
         assert max(map(len, chunks)) <= CHUNK_MAX_BYTES
 
 
-@pytest.mark.parametrize("offset", [12 * BLOCK_BYTES, -1], ids=["a later block", "the footer"])
-def test_damage_ends_the_reading_without_a_thread_but_not_the_download(arrays: Arrays, offset: int) -> None:
+def test_damage_ends_the_reading_without_a_thread_but_not_the_download(arrays: Arrays) -> None:
     array = arrays(2, 1)
     ref = cached(array, LONG)
     body = array.storage.read_at_once(ref, 0, len(LONG))
-    array.corrupt(array.holders(ref)[1], ref, offset)
+    array.corrupt(array.holders(ref)[1], ref, 12 * BLOCK_BYTES)
     first = body.next_at_once()
     assert body.next_at_once() is None
     assert first + read_all(body) == LONG
     assert eventually(lambda: array.pending(ref) == 2)
 
 
-@pytest.mark.parametrize("fault", ["damaged", "missing"])
+@pytest.mark.parametrize("fault", ["block", "footer", "missing"])
 def test_a_read_that_meets_a_fault_asks_for_healing(arrays: Arrays, fault: str) -> None:
     array = arrays(2, 1)
     ref = put(array.storage, SHORT)
     (file,) = array.files(array.holders(ref)[0], ref)
-    flip(file, 0) if fault == "damaged" else file.unlink()
+    file.unlink() if fault == "missing" else flip(file, -1 if fault == "footer" else 0)
     assert read_all(array.storage.read(ref)) == SHORT
     assert eventually(lambda: array.pending(ref) == 2)
 
