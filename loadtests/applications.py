@@ -42,7 +42,7 @@ JOBS = {
 }
 MINIO = "minio"
 TLS = Setup(tls=True)
-MEAN_RATIO_MAX, JOB_RATIO_MAX = 0.6, 0.9  # the aims for the server's CPU time, as ratios to MinIO's
+MEAN_RATIO_MAX, JOB_RATIO_MAX = 0.55, 0.9  # the aims for the server's CPU time, as ratios to MinIO's
 
 
 @dataclass(frozen=True)
@@ -105,6 +105,7 @@ def _start(stack: ExitStack, name: str, directory: Path, options: argparse.Names
         checkout = options.checkouts[name]
         # The audit hook in tests/support/guard would cost CPU time, and this network has no address that it could block.
         environ = {"PYTHONPATH": f"{checkout}/app"}
+        environ["OPENSSL_CONF"] = os.devnull  # the machine's choice of key exchange would apply to only one server
         starting = peers.bleepstore(directory, options.server_flags, environ=environ, setup=TLS, checkout=checkout)
     server = stack.enter_context(starting)
     print(f"{name} is process {server.target.pid}: {server.description}", file=sys.stderr)
