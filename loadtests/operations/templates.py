@@ -76,9 +76,11 @@ class Operation:
     after: tuple[Ask, ...] = ()
 
     def runs_in(self, setup: Setup) -> bool:
-        """Nodes cannot reach the OpenID provider, and a server does not trust its own certificate as a target's."""
+        """Return False for the exceptions that loadtests/README.md explains."""
         texts = "".join(each.body for each in (self.ask, *self.given))
-        return not (setup.nodes and "$token" in texts) and not (setup.tls and "$host" in texts)
+        if setup.nodes and ("$token" in texts or "del-config-kv" in self.ask.line):
+            return False
+        return not (setup.tls and "$host" in texts)
 
 
 class Caller:

@@ -67,6 +67,11 @@ def of_bucket(store: Store, bucket: Bucket) -> list[Status]:
     return found
 
 
+def offline(store: Store, bucket: Bucket) -> set[str]:
+    """Return the ids of the destinations that have an outage, without counting their backlogs."""
+    return {each for each in rules_of(bucket).enabled if leases.last_error(store, consumer_name(bucket.name, each))}
+
+
 def of_store(store: Store) -> Iterator[Status]:
     names = (name.split(":") for name in store.metadata.feed_positions().consumers)
     for bucket in sorted({name[1] for name in names if name[0] == CONSUMER_KIND}):

@@ -38,7 +38,7 @@ def put(call: Call) -> S3Response:
 def list_all(call: Call) -> S3Response:
     store = call.request.store
     bucket = lookup.bucket(store, call.need("bucket"))
-    offline = {each.id for each in status.of_bucket(store, bucket) if each.outage}
+    offline = status.offline(store, bucket)
     return json_response(
         [
             {
