@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -10,6 +11,7 @@ import pytest
 
 from bleepstore.core.replication_progress import Counts, Depth, Scan, Watch
 from bleepstore.replication.watcher import next_retry_ms
+from tests.api.admin.callers import Caller
 from tests.conftest import StartServer
 from tests.support.comparer import assert_alike
 from tests.support.data_files import blob_files
@@ -26,6 +28,7 @@ from tests.support.replication import (
     wait_for_status,
 )
 from tests.support.servers import ServerDied
+from tests.support.signing import Keys
 from tests.support.waiting import eventually, wait_until
 from tests.system.reliability.aftermath import run
 
@@ -45,6 +48,13 @@ def pair_through(proxy: FaultProxy, here: Site, there: Site, *more: dict[str, An
     return source, replica
 
 
+def is_online(here: Site, bucket: str) -> bool:
+    """Return what `mc` is told about a bucket's only remote target."""
+    root = Caller(here.server.port, 0, "root", Keys(here.server.access_key, here.server.secret_key))
+    (target,) = json.loads(root.minio("GET", f"list-remote-targets?bucket={bucket}&type=").body)
+    return target["isOnline"]
+
+
 def test_an_outage_shows_as_lag_and_delays_no_other_destination(here: Site, there: Site, proxy: FaultProxy) -> None:
     local = versioned(here.s3)
     source, replica = pair_through(proxy, here, there, rule(f"arn:aws:s3:::{local}", ID="local", Priority=0))
@@ -55,6 +65,7 @@ def test_an_outage_shows_as_lag_and_delays_no_other_destination(here: Site, ther
     down = wait_until(lambda: (found := here.status(source)[0])["outage"] and found, "the outage")
     assert (down["lag_objects"], down["lag_bytes"], down["failed"]) == (3, 15, 0)
     assert down["lag_s"] > 0
+    assert not is_online(here, source)
     assert status_of(here.s3, source, "a") == "PENDING"
     headers = {"Authorization": f"Bearer {here.admin.token}", "Accept": "text/plain"}
     series = f'bleepstore_replication_lag_bytes{{bucket="{source}",destination="{down["id"]}"}} 15.0'
@@ -63,6 +74,7 @@ def test_an_outage_shows_as_lag_and_delays_no_other_destination(here: Site, ther
     proxy.come_back()
     here.settle(source)
     assert status_of(here.s3, source, "a") == "COMPLETED"
+    assert eventually(lambda: is_online(here, source))
     assert_alike(here.s3, source, there.s3, replica)
 
 
