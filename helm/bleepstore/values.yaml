@@ -306,6 +306,7 @@ metrics:
     labels: {}
     namespace: ""
     extraGroups: []
+    runbookUrl: "" # the page that explains the alerts, such as your copy of the manual's operate/alerts.html
   dashboard: # a ConfigMap that Grafana's sidecar discovers
     enabled: false
     labels: {grafana_dashboard: "1"}
