@@ -164,6 +164,8 @@ cluster:
   discovery: static             # how to find the nodes; static: each peer is one node; dns: each peer's name resolves
                                 # to several
   expected_nodes: 3             # with discovery: dns, the number of nodes that form a new cluster
+  auto_join: false              # a new, empty node joins the cluster by itself, once all nodes in cluster.peers are
+                                # running
   bind_addr: 0.0.0.0:9300       # HOST:PORT on which to listen for other nodes; rqlite takes the next two ports
   advertise_addr: ""            # HOST:PORT at which other nodes reach this one; empty: derived from bind_addr and the
                                 # host name

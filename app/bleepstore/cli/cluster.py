@@ -82,7 +82,14 @@ def add_command(commands: Commands, text: str) -> None:
         metavar="DURATION",
         help="first wait until a node can be stopped, for up to this long, in seconds or as in 30m",
     )
-    add("init", _init, "Turn a stopped store with SQLite and the local backend into the first node of a cluster.")
+    parser = add(
+        "init", _init, "Turn a stopped store with SQLite and the local backend into the first node of a cluster."
+    )
+    parser.add_argument(
+        "--if-needed",
+        action="store_true",
+        help="for every start of every node: do nothing on a member, or on an empty node that has other peers",
+    )
     parser = add("join", _join, "Add a new node, which must be running with an empty data directory.", "HOST:PORT")
     parser.add_argument("node_address", metavar="HOST:PORT", help="the new node's cluster.advertise_addr")
     parser = add("leave", _leave, "Move a node's blobs to the other nodes, and then remove it.", "NODE")
@@ -152,8 +159,11 @@ def _status(config: Config, options: Namespace) -> int:
         time.sleep(POLL_S)
 
 
-def _init(config: Config, _: Namespace) -> int:
+def _init(config: Config, options: Namespace) -> int:
     conversion, embedded = Conversion(config, _Reporter(every_s=0)), embedded_config(config)
+    if options.if_needed and conversion.can_be_skipped():
+        print("There is nothing to convert.")
+        return OK
     if conversion.is_needed():
         with DataLock(embedded.data_dir or ".").exclusive(wait_ms=0), _stopped_node(config):
             conversion.run(partial(_recover_embedded, embedded))

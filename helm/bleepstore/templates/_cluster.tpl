@@ -31,7 +31,7 @@
 {{/* JSON: the `cluster` section of bleepstore.yaml. The pod's name and address are in its environment. */}}
 {{- define "bleepstore.clusterSettings" -}}
 {{- $peers := list -}}
-{{- range until (max 3 (int .Values.replicas) | int) -}}
+{{- range until (default 3 (int .Values.replicas)) -}}
 {{- $peers = append $peers (include "bleepstore.nodeAddress" (list $ (printf "%s-%d" (include "bleepstore.fullname" $) .))) -}}
 {{- end -}}
 {{- toJson (dict
@@ -80,14 +80,17 @@ restarts no other node.
 {{- if not (or (has $engine (include "bleepstore.sharedEngines" . | fromJsonArray)) .Values.metadata.plugin.shared) -}}
 {{- fail (printf "metadata.engine: the nodes of a cluster cannot share the engine %s. Leave the value out, or choose postgres" $engine) -}}
 {{- end -}}
-{{- if has (int .Values.replicas) (list 1 2) -}}
-{{- fail (printf "replicas: %d is too few, because a cluster needs three pods to survive the loss of one. Set replicas: 3 or more" (int .Values.replicas)) -}}
+{{- if eq (int .Values.replicas) 2 -}}
+{{- fail "replicas: a cluster of two pods stops if either does. Set replicas: 1, or 3 or more" -}}
+{{- end -}}
+{{- if and .Values.cluster.convert (not (include "bleepstore.runsRqlite" .)) -}}
+{{- fail "cluster.convert: a store can be converted only to the cluster's own metadata engine. For another, install another release, and restore a backup there" -}}
 {{- end -}}
 {{- if eq (toString .Values.podManagementPolicy) "OrderedReady" -}}
 {{- fail "podManagementPolicy: no node of a cluster is ready until the others run. Leave the value out" -}}
 {{- end -}}
 {{- if .Values.autoscaling.enabled -}}
-{{- fail "autoscaling.enabled: a cluster's pods hold data, and must be added with `bleepstore cluster join` and removed with `bleepstore cluster leave`" -}}
+{{- fail "autoscaling.enabled: a cluster's pods hold data, and must be removed with `bleepstore cluster leave`" -}}
 {{- end -}}
 {{- if .Values.storage.tiered -}}
 {{- include "bleepstore.checkTieredCluster" . -}}

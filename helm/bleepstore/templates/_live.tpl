@@ -26,8 +26,14 @@ Parallel
 {{- $name := include "bleepstore.fullname" . -}}
 {{- with dig "data" "bleepstore.yaml" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) | fromYaml -}}
 {{- $wasCluster := not (empty (.cluster).peers) -}}
-{{- if ne $wasCluster (eq $.Values.mode "cluster") -}}
-{{- fail "mode: an existing release cannot become a cluster, or stop being one. Install another release, and restore a backup there" -}}
+{{- if not (include "bleepstore.isCluster" $) -}}
+{{- if $wasCluster -}}
+{{- fail "mode: a release cannot stop being a cluster. Install another release, and restore a backup there. If a conversion has failed, run `helm rollback`" -}}
+{{- end -}}
+{{- else if $wasCluster -}}
+{{- include "bleepstore.checkShrinking" $ -}}
+{{- else -}}
+{{- include "bleepstore.checkConversion" (list $ .) -}}
 {{- end -}}
 {{- if and $wasCluster $.Values.storage.tiered (ne .storage.backend "tiered") -}}
 {{- $tiered := dig "storage" "tiered" (dict) $.Values.config -}}

@@ -71,6 +71,18 @@ class Conversion:
         self._disks = [os.path.abspath(each) for each in config.storage.erasure.disks]
         self._journal = os.path.join(self._directory, state.CONVERTING)
 
+    def can_be_skipped(self) -> bool:
+        """Return whether this node has no store to convert, and would not found an empty one in its place.
+
+        That holds for a member of a cluster, and for an empty node with other peers, which it needs to form a cluster.
+        """
+        if os.path.exists(self._journal):
+            return False
+        if (own := state.load(self._directory)) is not None and own.pool:
+            return True
+        has_store = os.path.lexists(self._database) or os.path.lexists(self._root)
+        return not has_store and len({*self._config.cluster.peers, self._config.cluster.advertise_addr}) > 1
+
     def is_needed(self) -> bool:
         """Return False if the conversion has been completed. Raise Refusal if there is nothing to convert."""
         retired_for, own = self._retired_for(), state.load(self._directory)

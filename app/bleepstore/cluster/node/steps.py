@@ -16,7 +16,7 @@ from bleepstore import managed_rqlite
 from bleepstore.cluster.greetings import admission, derived_secret, hello, links, master_keys, neighbours
 from bleepstore.cluster.greetings.hello import Hello
 from bleepstore.cluster.greetings.neighbours import Answers, Neighbours, greetings
-from bleepstore.cluster.membership import founding
+from bleepstore.cluster.membership import auto_join, founding
 from bleepstore.cluster.node import state
 from bleepstore.cluster.node.idle import GREET_EVERY_S, WRITE_EVERY_S, Activity, WritePace
 from bleepstore.cluster.node.state import Refusal, StateFile, Waiting
@@ -72,6 +72,7 @@ class ClusterNode:
         self._settings = hello.shared_settings(config)
         self._code_objection = "" if self._file.state.pool else founding.objection(config)
         self._neighbours = Neighbours(config, self._identity, self._hello)
+        self._applicant = auto_join.Applicant(config)
         self._answers: Answers = {}
         self._seeds: list[str] = []
         self._founders: tuple[str, ...] = ()
@@ -90,6 +91,7 @@ class ClusterNode:
         self.server.route("node.prepare", self._prepare_route, (Refusal,))
         self.server.route("node.log_end", self._log_end_route, (Refusal,))
         self.server.route("node.take_over", self._continuation_route, (Refusal,))
+        self.server.route(auto_join.ROUTE, auto_join.Sponsor(config))
         self.server.route(links.ROUTE, links.LinkTests(config, lambda: self._layout))
         routes.add_routes(self.server, self._pool)
 
@@ -232,8 +234,11 @@ class ClusterNode:
         try:
             admission.check_address(own, answers)
             admission.check_releases(greetings(answers))
-            if self._found is not None:
-                raise Waiting(admission.outsider_advice(own, self._found, answers))
+            if (found := self._found) is not None:
+                if cluster.auto_join and all(each.id != own.node for each in found.nodes):
+                    self._volumes.check_mounted()
+                    raise Waiting(self._applicant.ask(own, found, answers))
+                raise Waiting(admission.outsider_advice(own, found, answers))
             if rqlited.has_log(os.path.join(self._directory, state.RAFT_DIRECTORY)):
                 raise Waiting(
                     f"{self._directory} holds metadata of a cluster. Start that cluster's other nodes, and list them "

@@ -53,13 +53,17 @@ class Volumes:
         self._pools = {path: _text(path).strip() for path in (os.path.join(each, name) for each in folders)}
         self._unmounted = _unmounted([self._directory, *config.storage.erasure.disks])
 
-    def check_new(self) -> None:
-        """Check that this node may form a new cluster. Raises: Waiting."""
+    def check_mounted(self) -> None:
+        """Check that this empty node is not in an empty mount point, as far as /etc/fstab tells. Raises: Waiting."""
         if self._unmounted:
             raise Waiting(
-                f"{self._unmounted} is not mounted, although {FSTAB} lists it, so this node forms no new cluster. "
-                "Mount it, or remove its line, and restart this node"
+                f"{self._unmounted} is not mounted, although {FSTAB} lists it, so this node neither forms nor joins a "
+                "cluster. Mount it, or remove its line, and restart this node"
             )
+
+    def check_new(self) -> None:
+        """Check that this node may form a new cluster. Raises: Waiting."""
+        self.check_mounted()
         tokens = {own_pool.token(pool): path for path, pool in self._pools.items() if pool}
         if tokens and self._config.storage.adopt not in tokens:
             token, path = min(tokens.items())

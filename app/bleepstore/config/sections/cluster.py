@@ -43,6 +43,9 @@ class Cluster:
         "how to find the nodes; static: each peer is one node; dns: each peer's name resolves to several",
     )
     expected_nodes: int = setting(3, Integer(1, 64), "with discovery: dns, the number of nodes that form a new cluster")
+    auto_join: bool = setting(
+        False, Flag(), "a new, empty node joins the cluster by itself, once all nodes in cluster.peers are running"
+    )
     bind_addr: str = setting(
         "0.0.0.0:9300", Text(bind), "HOST:PORT on which to listen for other nodes; rqlite takes the next two ports"
     )

@@ -62,8 +62,9 @@ OTHER_VARIABLES = frozenset(
         "BLEEPSTORE_RUN_AS",
     }
 )
-# The chart may be used with an older image, which would refuse to start with an unknown setting, but ignores this name.
+# The chart may be used with an older image, which would refuse to start with an unknown setting, but ignores these.
 CHART_SPARE_VARIABLE = "CHART_SPARE_IDENTITY_KEY_FILE"
+CHART_JOIN_VARIABLE = "CHART_AUTO_JOIN"
 TEST_VARIABLES = "BLEEPSTORE_TEST_"
 
 # Kubernetes and container links inject these variables to describe a service whose name starts with "bleepstore".
@@ -102,6 +103,8 @@ def gather(
     has_own_key = any(given[name].value for name in given.keys() & {"auth.identity_key", "auth.identity_key_file"})
     if (spare := environ.get(CHART_SPARE_VARIABLE)) and not has_own_key:
         given.setdefault("auth.spare_identity_key_file", Given(spare, CHART_SPARE_VARIABLE, DEFAULT))
+    if joins := environ.get(CHART_JOIN_VARIABLE):
+        given.setdefault("cluster.auto_join", Given(joins, CHART_JOIN_VARIABLE, DEFAULT))
     return given
 
 
