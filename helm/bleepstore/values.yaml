@@ -1,7 +1,7 @@
 # Every value with its default. README.md shows them as a table. Names that are not listed here are rejected.
 
-mode: embedded # embedded: one pod that stores objects on its volume. gateway: objects are in a storage service, and several pods can share a database (metadata.engine). cluster: three or more pods that store objects on their volumes, and survive the loss of any one
-replicas: 1 # number of pods. A cluster needs at least 3. Otherwise, more than one requires gateway mode and a shared metadata engine: postgres, raft, redis, dynamodb, firestore or cosmos
+mode: embedded # embedded: one pod that stores objects on its volume. gateway: objects are in a storage service, and several pods can share a database (metadata.engine). cluster: pods that store objects on their volumes; three or more survive the loss of any one
+replicas: 1 # number of pods. A cluster has 3 or more, or begins with 1. Otherwise, more than one requires gateway mode and a shared metadata engine: postgres, raft, redis, dynamodb, firestore or cosmos
 nameOverride: "" # replaces the chart's name in names and labels
 fullnameOverride: "" # replaces RELEASE-bleepstore in the names of all objects
 commonLabels: {} # added to every object
@@ -98,6 +98,7 @@ cluster:
   antiAffinity: required # whether pods must be in different topologyKey domains: required, preferred or none
   topologyKey: kubernetes.io/hostname # topology.kubernetes.io/zone puts each pod into another zone
   zones: false # spread the pods over the machines' zones, and give each node the zone in which it runs. Needs Kubernetes 1.35
+  convert: false # turn the release's existing single server into the first node, which cannot be undone
   disruptionBudget: true # create podDisruptionBudget even if that is not enabled
   networkPolicy: true # admit only the nodes to ports 9300 to 9302, even if networkPolicy is not enabled
 

@@ -166,6 +166,9 @@
     fieldRef: {fieldPath: metadata.name}
 - name: BLEEPSTORE_CLUSTER_ADVERTISE_ADDR
   value: {{ include "bleepstore.nodeAddress" (list . "$(BLEEPSTORE_CLUSTER_NODE_ID)") | quote }}
+{{- /* This sets cluster.auto_join, under a name that an older image ignores. */}}
+- name: CHART_AUTO_JOIN
+  value: "true"
 {{- end }}
 {{- if include "bleepstore.hasZones" . }}
 {{ include "bleepstore.zoneVariable" . }}

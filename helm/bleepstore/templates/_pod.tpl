@@ -35,7 +35,7 @@ spec:
   {{- if include "bleepstore.hasZones" . }}
   {{- $initContainers = concat (include "bleepstore.zoneCheck" . | fromYamlArray) $initContainers }}
   {{- end }}
-  {{- with $initContainers }}
+  {{- with concat $initContainers (include "bleepstore.conversion" . | fromYamlArray) }}
   initContainers:
     {{- toYaml . | nindent 4 }}
   {{- end }}
