@@ -155,8 +155,8 @@ def test_the_notes_lead_through_a_restart_a_lost_volume_and_scaling(release: Sta
 
     text = notes(4, "cluster", "--set=replicas=4")
     release.scale(rendered(4, "cluster", "--set=replicas=4"))
-    wait_for_operator(added := release.pods[-1], "cluster join")
-    release.follow(text, "join")
+    release.wait_until_ready()
+    added = release.pods[-1]
     release.follow(text, "status")
     assert_serves(added, objects)
     release.follow(text, "leave")
