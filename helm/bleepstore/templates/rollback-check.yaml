@@ -1,10 +1,12 @@
 {{- /*
-A rollback renders no template, but runs the hooks of the revision that it returns to. This one keeps a cluster that has
-grown from going back to one pod, which would have no quorum. Without Helm, the Job would run as an ordinary object.
+A rollback renders no template, but runs the hooks of the revision that it returns to. This one keeps a cluster that
+serves from going back to a single server, or to one pod without a quorum. Without Helm, it would run as an ordinary Job.
 */}}
-{{- if and (include "bleepstore.isCluster" .) (eq (int .Values.replicas) 1) (include "bleepstore.seesKubernetes" .) }}
+{{- $isCluster := include "bleepstore.isCluster" . }}
+{{- $mayConvert := and (eq .Values.metadata.engine "sqlite") (eq .Values.storage.backend "local") .Values.persistence.enabled (not .Values.persistence.existingClaim) }}
+{{- if and (or $isCluster $mayConvert) (eq (int .Values.replicas) 1) (include "bleepstore.seesKubernetes" .) }}
 {{- $hook := dict "helm.sh/hook" "pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
-{{- $second := printf "%s-1" (include "bleepstore.fullname" .) }}
+{{- $url := printf "%s://%s-%%d.%s.%s.svc:9000" (include "bleepstore.scheme" .) (include "bleepstore.fullname" .) (include "bleepstore.headless" .) .Release.Namespace }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -39,16 +41,24 @@ spec:
             - -c
             - |
               import os, ssl, sys, urllib.request
-              context = ssl._create_unverified_context()  # the probe carries no secret
+              context = ssl._create_unverified_context()  # a probe carries no secret
               if certificate := os.environ.get("BLEEPSTORE_CLIENT_CERT_FILE"):
                   context.load_cert_chain(certificate, os.environ["BLEEPSTORE_CLIENT_KEY_FILE"])
-              try:
-                  urllib.request.urlopen(sys.argv[1], timeout=30, context=context)
-              except OSError:
-                  sys.exit(0)
-              sys.exit(sys.argv[2])
-            - {{ include "bleepstore.scheme" . }}://{{ $second }}.{{ include "bleepstore.headless" . }}.{{ .Release.Namespace }}.svc:9000/readyz
-            - {{ $second }} is a member of the cluster, and this revision has only one pod. Nothing has been changed.
+              for url, sign in zip(sys.argv[1::2], sys.argv[2::2]):
+                  try:
+                      status = urllib.request.urlopen(url, timeout=20, context=context).status
+                  except Exception as error:  # a store that does not answer may need this rollback
+                      status = getattr(error, "code", None)
+                  if status == int(sign):
+                      sys.exit("The store has grown since this revision, which could not serve it. Nothing has been changed.")
+          args:
+            - {{ printf $url 1 }}/readyz
+            - "200"
+            {{- if not $isCluster }}
+            {{- /* Only a node answers that it must not be stopped. */}}
+            - {{ printf $url 0 }}/minio/health/cluster?maintenance=true
+            - "412"
+            {{- end }}
           {{- if .Values.tls.clientCertSecret }}
           env:
             {{- include "bleepstore.clientCert" (list . "env" 12) }}

@@ -102,3 +102,18 @@ def test_a_store_with_suspended_deletes_is_converted_after_the_advised_check(unf
     succeeds(plain, *advised(fails(first, "cluster", "init"), "fsck", "has suspended deletes"))
     succeeds(first, "cluster", "init")
     assert_serves(first.start(), objects)
+
+
+def test_if_needed_converts_only_a_store_and_never_founds_an_empty_one(
+    embedded: StoreServer, cluster: Cluster, tmp_path: Path
+) -> None:
+    first, second, third = cluster.nodes
+    command, nothing = ("cluster", "init", "--if-needed"), "There is nothing to convert"
+    assert nothing in succeeds(second, *command)
+    third.peers = [third.address]
+    assert "there is no embedded store" in fails(third, *command)
+    kill_at("Conversion._finish", first, *command)
+    assert nothing not in succeeds(first, *command)
+    assert_has_the_released_data(first.start(), tmp_path)
+    first.kill9()
+    assert nothing in succeeds(first, *command)

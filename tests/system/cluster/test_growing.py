@@ -159,7 +159,9 @@ def test_four_disks_become_a_cluster(tmp_path: Path, cleanup: ExitStack) -> None
         "From four disks to a cluster", machine_paths(tmp_path) | places
     )
     disks = f"{tmp_path}/disk{{1...4}}"
-    old = terminal.start(["bleepstore", "server", disks, f"--data-dir={tmp_path}/new", f"--address=127.0.0.1:{port}"], port)
+    old = terminal.start(
+        ["bleepstore", "server", disks, f"--data-dir={tmp_path}/new", f"--address=127.0.0.1:{port}"], port
+    )
     contents = Contents(old)
     terminal.run(back_up)
     contents.add(old)

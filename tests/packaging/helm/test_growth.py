@@ -1,0 +1,28 @@
+"""Tests the objects with which a release grows. tests/packaging/kubernetes/test_growing.py runs them."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.packaging.helm.charts import with_values
+
+pytestmark = pytest.mark.ci
+
+CONVERTED = {"mode": "cluster", "cluster.convert": True, "extraArgs": ["--server.region=eu-west-1"]}
+
+
+def test_one_pod_founds_a_cluster_alone_and_does_not_restart_for_two_more() -> None:
+    one, three = with_values(4, CONVERTED), with_values(4, CONVERTED | {"replicas": 3})
+    assert one.config["cluster"]["peers"] == three.config["cluster"]["peers"][:1]
+    assert one.workload["spec"] | {"replicas": 3} == three.workload["spec"]
+    assert {"name": "CHART_AUTO_JOIN", "value": "true"} in three.container["env"]
+
+
+def test_a_conversion_keeps_the_claim_and_has_the_settings_of_the_server() -> None:
+    single, converted = with_values(4, {}), with_values(4, CONVERTED)
+    for field in ("selector", "serviceName", "volumeClaimTemplates"):
+        assert single.workload["spec"][field] == converted.workload["spec"][field]
+    (init,) = converted.pod["initContainers"]
+    assert init["args"] == ["cluster", "init", "--if-needed", "--server.region=eu-west-1"]
+    for field in ("image", "env", "volumeMounts", "securityContext"):
+        assert init[field] == converted.container[field]
