@@ -15,17 +15,21 @@ def table(rows: Iterable[Mapping[str, Any]], columns: Sequence[str]) -> str:
     """Format rows as a table with a header line. Numbers are right-aligned."""
     cells = [[shown(row[column], column) for column in columns] for row in rows]
     titles = [column.removesuffix("_bytes").replace("_", " ").upper() for column in columns]
-    widths = [max(map(len, column)) for column in zip(titles, *cells, strict=True)]
-    are_numbers = [column.endswith(("_bytes", "objects", "count")) for column in columns]
+    return aligned([titles, *cells], [column.endswith(("_bytes", "objects", "count")) for column in columns])
+
+
+def aligned(cells: Sequence[Sequence[str]], are_numbers: Sequence[bool]) -> str:
+    """Format lines of printable cells in columns."""
+    widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
 
     def line(texts: Sequence[str]) -> str:
-        aligned = [
+        padded = [
             text.rjust(width) if is_number else text.ljust(width)
             for text, width, is_number in zip(texts, widths, are_numbers, strict=True)
         ]
-        return "  ".join(aligned).rstrip() + "\n"
+        return "  ".join(padded).rstrip() + "\n"
 
-    return "".join(map(line, [titles, *cells]))
+    return "".join(map(line, cells))
 
 
 def record(row: Mapping[str, Any]) -> str:
