@@ -144,6 +144,7 @@ ABORTED = "aborted"  # visible only to the sweep and to a repeated abort
 class UploadRow:
     upload: Upload
     is_aborted: bool = False
+    size_bytes: int | None = None  # of an open upload's parts; None if an earlier release wrote the row
 
 
 def dump_upload(row: UploadRow) -> bytes:
@@ -157,7 +158,7 @@ def dump_upload(row: UploadRow) -> bytes:
             completed.checksum,
         ],
         **_dump_attributes(upload.attributes, upload.tags, upload.acl, None), "l": upload.lock,
-        "z": upload.encryption, "wr": upload.writer,
+        "z": upload.encryption, "wr": upload.writer, "n": row.size_bytes,
     }  # fmt: skip
     return dump(_without_defaults(fields))
 
@@ -170,7 +171,7 @@ def load_upload(value: bytes, bucket: str) -> UploadRow:
         f.get("ca"), f.get("ct"), UploadState.OPEN if is_aborted else UploadState(f["s"]), f.get("r", 0),
         _load_completed(f.get("done")), _load_lock(f), _load_encryption(f), f.get("wr"),
     )  # fmt: skip
-    return UploadRow(upload, is_aborted)
+    return UploadRow(upload, is_aborted, f.get("n"))
 
 
 def _load_completed(done: list[Any] | None) -> CompletedUpload | None:
