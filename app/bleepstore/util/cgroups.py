@@ -12,10 +12,13 @@ OWN_GROUPS: Final = Path("/proc/self/cgroup")
 
 
 def memory_bytes(root: Path = ROOT, own_groups: Path = OWN_GROUPS) -> int:
-    """Return the memory that this process may use: the machine's, or the lowest limit of its groups."""
+    """Return the memory that this process may use: the machine's, or the lowest limit of its groups.
+
+    Above `memory.high` the kernel kills nothing, but it throttles the group until requests time out.
+    """
     limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
     for group in _groups("memory", root, own_groups):
-        limits += _numbers(group / "memory.max", group / "memory.limit_in_bytes")
+        limits += _numbers(group / "memory.max", group / "memory.high", group / "memory.limit_in_bytes")
     return min(limits)
 
 

@@ -30,7 +30,12 @@ def tree(root: Path, own_groups: str, files: dict[str, object]) -> tuple[Path, P
         ("0::/a/b", {"a/memory.max": 300, "a/b/memory.max": "max", "other/memory.max": 1}, 300),
         ("0::/a/b", {"a/memory.max": 300, "a/b/memory.max": 200, "a/b/c/memory.max": 1}, 200),
         ("0::/ä:b", {"ä:b/memory.max": 300}, 300),
-        ("0::/", {"memory.max": "max"}, None),
+        ("0::/", {"memory.max": "max", "memory.high": "max"}, None),
+        ("0::/", {"memory.max": "max", "memory.high": 300}, 300),
+        ("0::/", {"memory.max": 300, "memory.high": 200}, 200),
+        ("0::/", {"memory.max": 200, "memory.high": 300}, 200),
+        ("0::/a/b", {"a/memory.high": 200, "a/b/memory.high": "max", "a/b/memory.max": 300}, 200),
+        ("0::/a/b", {"a/b/memory.high": 300, "a/b/c/memory.high": 1, "other/memory.high": 1}, 300),
         (V1, {"memory/memory.limit_in_bytes": 300}, 300),
         (V1, {"memory/a/memory.limit_in_bytes": 300, "memory/a/b c/memory.limit_in_bytes": V1_UNLIMITED}, 300),
         (V1, {"memory/a/b c/memory.limit_in_bytes": 200, "memory/other/memory.limit_in_bytes": 1}, 200),
@@ -55,8 +60,11 @@ def test_the_cpu_quota_is_the_lowest_one(tmp_path: Path, own_groups: str, files:
     assert cgroups.cpu_quota(*tree(tmp_path, own_groups, files)) == cpus
 
 
+@pytest.mark.parametrize("file", ["a/memory.max", "a/memory.high", "memory.high"])
 @pytest.mark.parametrize(("memory_mib", "workers"), [(64, 1), (511, 1), (512, 2), (1_024, 4)])
-def test_the_memory_limits_only_the_automatic_number_of_workers(tmp_path: Path, memory_mib: int, workers: int) -> None:
-    paths = tree(tmp_path, "0::/", {"memory.max": memory_mib * MIB})
+def test_the_memory_limits_only_the_automatic_number_of_workers(
+    tmp_path: Path, file: str, memory_mib: int, workers: int
+) -> None:
+    paths = tree(tmp_path, "0::/a", {file: memory_mib * MIB})
     assert resolve_workers("auto", 64, *paths, shared=True) == workers
     assert resolve_workers(6, 64, *paths, shared=True) == 6
