@@ -1,7 +1,7 @@
 """Generates the Grafana dashboard from the rows of panels in dashboard_rows.py.
 
-Panel queries contain two placeholders. `SELECT` becomes the selector for the jobs and instances chosen in the
-dashboard's variables. `RATE` becomes the range of a rate, which Grafana adapts to the scrape interval.
+Panel queries contain two placeholders. `SELECT` becomes the selector for the namespaces, jobs and instances chosen in
+the dashboard's variables. `RATE` becomes the range of a rate, which Grafana adapts to the scrape interval.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any
 
 SCHEMA_VERSION = 39  # Grafana 11
 DATASOURCE = {"type": "prometheus", "uid": "${datasource}"}
-SELECTION = 'job=~"$job",instance=~"$instance"'
+SELECTION = 'namespace=~"$namespace",job=~"$job",instance=~"$instance"'
 WIDTH = 24  # of a dashboard, in Grafana's units
 
 
@@ -85,8 +85,11 @@ def _variables() -> list[dict[str, Any]]:
     }
     return [
         datasource,
-        _asked("job", "Job", "label_values(bleepstore_build_info, job)"),
-        _asked("instance", "Server", 'label_values(bleepstore_build_info{job=~"$job"}, instance)'),
+        _asked("namespace", "Namespace", "label_values(bleepstore_build_info, namespace)"),
+        _asked("job", "Job", 'label_values(bleepstore_build_info{namespace=~"$namespace"}, job)'),
+        _asked(
+            "instance", "Server", 'label_values(bleepstore_build_info{namespace=~"$namespace",job=~"$job"}, instance)'
+        ),
         _asked("bucket", "Bucket", f"label_values(bleepstore_bucket_bytes{{{SELECTION}}}, bucket)"),
     ]
 
@@ -109,12 +112,15 @@ def _asked(name: str, label: str, query: str) -> dict[str, Any]:
 
 
 def _restarts() -> dict[str, Any]:
+    """A server that restarts changes its start time, but a pod that replaces another begins a new series."""
+    started = f"bleepstore_process_start_time_seconds{{{SELECTION}}}"
+    earlier = f"last_over_time({started}[1h] offset $__rate_interval)"
     return {
         "name": "Server starts",
         "datasource": DATASOURCE,
         "enable": True,
         "iconColor": "orange",
-        "expr": f"changes(bleepstore_process_start_time_seconds{{{SELECTION}}}[$__interval]) > 0",
+        "expr": f"changes({started}[$__rate_interval]) > 0 or {started} unless {earlier}",
         "titleFormat": "{{instance}} started",
     }
 

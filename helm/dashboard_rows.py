@@ -6,6 +6,7 @@ from helm.dashboard import Panel, Query, Row
 
 RED_BELOW_ONE = ((None, "red"), (1.0, "green"))
 LATE = ((None, "green"), (3_600.0, "orange"), (86_400.0, "red"))
+STORE = "{{namespace}} {{job}} {{instance}}"  # the legend of `_per_store`
 
 
 def _rate(name: str, by: str = "", where: str = "") -> str:
@@ -23,18 +24,42 @@ def _mean(name: str, by: str = "") -> str:
     return f"{_rate(f'{name}_sum', by)} / {_rate(f'{name}_count', by)}"
 
 
+def _per_store(expr: str, by: str = "", combine: str = "max") -> str:
+    """Return one series for each store and each value of the labels in `by`, from a gauge that all its nodes report.
+
+    A store is a job in a namespace, or a standalone server as in rules.yaml. The dashboard must work without the rules.
+    """
+    standalone = (
+        '(bleepstore_build_info{SELECT,namespace=""} unless on (job, instance) bleepstore_cluster_nodes{SELECT})'
+    )
+    more = f", {by}" if by else ""
+    return (
+        f"{combine} by (namespace, job{more}) ({expr} unless on (job, instance) {standalone})"
+        f" or {combine} by (job, instance{more}) ({expr} and on (job, instance) {standalone})"
+    )
+
+
+def _total(name: str, by: str = "", where: str = "", combine: str = "max") -> str:
+    """Return the sum of a gauge over all stores, each counted once."""
+    grouped = f" by ({by})" if by else ""
+    return f"sum{grouped} ({_per_store(f'bleepstore_{name}{{SELECT{where}}}', by, combine)})"
+
+
 def _stat(title: str, expr: str, unit: str = "short", **more: object) -> Panel:
     return Panel(title, (Query(expr),), unit, "stat", width=4, height=4, **more)  # type: ignore[arg-type]
 
 
 FAILED = "(" + _rate("s3_operations_total", where=',status=~"5.."') + " or vector(0))"
+LARGEST = "topk(10, " + _total("bucket_bytes", "bucket", ',bucket=~"$bucket"') + ")"
+# Nodes may name different buckets, so each node's buckets are summed first.
+STORED = "sum(" + _per_store("sum without (bucket) (bleepstore_bucket_bytes{SELECT})") + ")"
 BUSIEST = "topk(10, " + _rate("s3_requests_total", "bucket", ',bucket=~"$bucket"') + ")"
 
 UP = Row(
     "Overview",
     (
-        _stat("Servers up", "sum(up{SELECT})", steps=RED_BELOW_ONE),
-        _stat("Workers", "sum(bleepstore_workers{SELECT})", steps=RED_BELOW_ONE),
+        _stat("Servers up", "count(bleepstore_build_info{SELECT}) or vector(0)", steps=RED_BELOW_ONE),
+        _stat("Workers", "sum(bleepstore_workers{SELECT}) or vector(0)", steps=RED_BELOW_ONE),
         _stat(
             "Success rate",
             f"1 - {FAILED} / {_rate('s3_operations_total')}",
@@ -118,7 +143,7 @@ USERS = Row(
     (
         Panel("Requests by bucket (top 10)", (Query(BUSIEST, "{{bucket}}"),), "reqps"),
         Panel("Failed requests by bucket", (Query(_rate("s3_requests_total", "bucket, code", ',bucket=~"$bucket",code=~"[45].."'), "{{bucket}} {{code}}"),), "reqps"),
-        Panel("Largest buckets (top 10)", (Query('topk(10, max by (bucket) (bleepstore_bucket_bytes{SELECT,bucket=~"$bucket"}))', "{{bucket}}"),), "bytes", "bargauge"),
+        Panel("Largest buckets (top 10)", (Query(LARGEST, "{{bucket}}"),), "bytes", "bargauge"),
         Panel("Sizes of objects written", (Query("sum by (le) (increase(bleepstore_object_size_bytes_bucket{SELECT}[RATE]))", "{{le}}"),), "bytes", "heatmap"),
     ),
 )  # fmt: skip
@@ -134,7 +159,7 @@ FULL = Row(
         ),
         Panel(
             "Predicted free space in 24 hours",
-            (Query("predict_linear(bleepstore_disk_free_bytes{SELECT}[6h], 86400)", "{{instance}} {{disk}}"),),
+            (Query("predict_linear(bleepstore_disk_free_bytes{SELECT}[6h], 86400) and bleepstore_disk_free_bytes{SELECT}", "{{instance}} {{disk}}"),),
             "bytes",
             "bargauge",
             text="Extrapolated from the last six hours.",
@@ -142,7 +167,7 @@ FULL = Row(
         ),
         Panel(
             "Stored bytes and objects",
-            (Query("sum(bleepstore_bucket_bytes{SELECT})", "bytes"), Query("sum(bleepstore_objects_total{SELECT})", "objects")),
+            (Query(STORED, "bytes"), Query(_total("objects_total"), "objects")),
             text="The total size of all versions, and the number of current objects.",
         ),
         Panel(
@@ -150,7 +175,7 @@ FULL = Row(
             (Query("sum by (instance) (bleepstore_sqlite_db_bytes{SELECT})", "database {{instance}}"), Query("sum by (instance) (bleepstore_sqlite_wal_bytes{SELECT})", "WAL {{instance}}")),
             "bytes",
         ),
-        Panel("Incomplete multipart uploads", (Query("sum by (instance) (bleepstore_multipart_uploads_open{SELECT})", "{{instance}}"),)),
+        Panel("Incomplete multipart uploads", (Query(_per_store("bleepstore_multipart_uploads_open{SELECT}"), STORE),)),
     ),
 )  # fmt: skip
 
@@ -187,7 +212,7 @@ WORKERS = Row(
         Panel("Memory", (Query("bleepstore_process_resident_memory_bytes{SELECT}", "{{instance}} {{worker}}"),), "bytes", text="Resident memory. Memory that workers share is counted in each of them."),
         Panel("CPU usage", (Query("rate(bleepstore_process_cpu_seconds_total{SELECT}[RATE])", "{{instance}} {{worker}}"),), "percentunit"),
         Panel("Event loop lag", (Query("bleepstore_hub_lag_seconds{SELECT}", "{{instance}} {{worker}}"),), "s"),
-        Panel("Time since background tasks last succeeded", (Query("time() - max by (instance, task) (bleepstore_background_last_run_timestamp_seconds{SELECT})", "{{instance}} {{task}}"),), "s", "bargauge", steps=LATE),
+        Panel("Time since background tasks last succeeded", (Query("time() - (" + _per_store("bleepstore_background_last_run_timestamp_seconds{SELECT}", "task") + ")", STORE + " {{task}}"),), "s", "bargauge", steps=LATE),
     ),
 )  # fmt: skip
 
@@ -197,12 +222,12 @@ RED_FROM_ONE = ((None, "green"), (1.0, "red"))
 CLUSTER = Row(
     "Cluster",
     (
-        _stat("Nodes up", 'min(bleepstore_cluster_nodes{SELECT,state="up"})'),
-        _stat("Nodes down", 'max(bleepstore_cluster_nodes{SELECT,state="down"})', steps=RED_FROM_ONE),
+        _stat("Nodes up", _total("cluster_nodes", where=',state="up"', combine="min")),
+        _stat("Nodes down", _total("cluster_nodes", where=',state="down"'), steps=RED_FROM_ONE),
         _stat("Spare voters", "min(bleepstore_cluster_spare_voters{SELECT})", text="The number of nodes that can fail without the loss of the quorum. Negative: there is no quorum.", steps=GREEN_FROM_ONE),
-        Panel("Leader", (Query("max by (node) (bleepstore_cluster_raft_leader{SELECT}) == 1", "{{node}}"),), "short", "stat", 12, 4, options={"textMode": "name"}),
-        Panel("Raft entries not yet applied", (Query("max by (node) (bleepstore_cluster_raft_lag_entries{SELECT})", "{{node}}"),)),
-        Panel("Raft term", (Query("max(bleepstore_cluster_raft_term{SELECT})", "term"),), text="The term rises with each election."),
+        Panel("Leader", (Query("max by (namespace, job, node) (bleepstore_cluster_raft_leader{SELECT}) == 1", "{{namespace}} {{job}} {{node}}"),), "short", "stat", 12, 4, options={"textMode": "name"}),
+        Panel("Raft entries not yet applied", (Query("max by (namespace, job, node) (bleepstore_cluster_raft_lag_entries{SELECT})", "{{namespace}} {{job}} {{node}}"),)),
+        Panel("Raft term", (Query(_per_store("bleepstore_cluster_raft_term{SELECT}"), STORE),), text="The term rises with each election."),
         Panel("Largest clock difference to another node", (Query("max by (instance) (abs(bleepstore_cluster_clock_offset_seconds{SELECT}))", "{{instance}}"),), "s"),
     ),
 )  # fmt: skip
@@ -211,16 +236,16 @@ HEALING = Row(
     "Redundancy and healing",
     (
         _stat("Failures tolerated", "min(bleepstore_tolerated_failures{SELECT})", text="The number of disks, or of nodes in a cluster, that can be lost while every object stays readable.", steps=GREEN_FROM_ONE),
-        _stat("Lost blobs", "max(bleepstore_erasure_blobs_lost{SELECT})", steps=RED_FROM_ONE),
-        Panel("Disks by state", (Query("max by (state) (bleepstore_erasure_disks{SELECT})", "{{state}}"),), "short", "stat", 16, 4, options={"textMode": "value_and_name"}),
+        _stat("Lost blobs", _total("erasure_blobs_lost"), steps=RED_FROM_ONE),
+        Panel("Disks by state", (Query(_total("erasure_disks", "state"), "{{state}}"),), "short", "stat", 16, 4, options={"textMode": "value_and_name"}),
         Panel(
             "Work for the healer",
-            (Query("max(bleepstore_erasure_blobs_waiting{SELECT})", "degraded blobs"), Query("max(bleepstore_erasure_survey_sets_remaining{SELECT})", "sets to survey")),
+            (Query(_total("erasure_blobs_waiting"), "degraded blobs"), Query(_total("erasure_survey_sets_remaining"), "sets to survey")),
         ),
         Panel("Healing rate", (Query(_rate("background_actions_total", where=',action="bytes_written"') + " or vector(0)", "written"),), "Bps"),
         Panel(
             "Pool disk usage",
-            (Query("1 - min by (node, disk) (bleepstore_erasure_disk_free_bytes{SELECT} / bleepstore_erasure_disk_size_bytes{SELECT})", "{{node}} {{disk}}"),),
+            (Query(_per_store("1 - bleepstore_erasure_disk_free_bytes{SELECT} / bleepstore_erasure_disk_size_bytes{SELECT}", "node, disk"), STORE + " {{node}} {{disk}}"),),
             "percentunit",
             maximum=1.0,
         ),
@@ -230,7 +255,7 @@ HEALING = Row(
 EVENTS = Row(
     "Events, replication and jobs",
     (
-        Panel("Backlog by consumer", (Query("max by (consumer) (bleepstore_feed_backlog{SELECT})", "{{consumer}}"),), text="Changes that wait for the queue, a notification target or a replication destination."),
+        Panel("Backlog by consumer", (Query(_total("feed_backlog", "consumer"), "{{consumer}}"),), text="Changes that wait for the queue, a notification target or a replication destination."),
         Panel("Age of the oldest waiting change", (Query("max by (consumer) (bleepstore_feed_oldest_age_seconds{SELECT})", "{{consumer}}"),), "s"),
         Panel("Time from commit to delivery (p99)", (Query(_quantile(0.99, "feed_delivery_lag_seconds", "consumer"), "{{consumer}}"),), "s"),
         Panel(
@@ -239,19 +264,19 @@ EVENTS = Row(
             "ops",
         ),
         Panel("Replication lag", (Query("max by (bucket, destination) (bleepstore_replication_lag_seconds{SELECT})", "{{bucket}} {{destination}}"),), "s"),
-        Panel("Bytes waiting for replication", (Query("max by (bucket, destination) (bleepstore_replication_lag_bytes{SELECT})", "{{bucket}} {{destination}}"),), "bytes"),
-        Panel("Waiting tasks of batch jobs", (Query("max(bleepstore_batch_tasks_waiting{SELECT})", "tasks"),)),
+        Panel("Bytes waiting for replication", (Query(_total("replication_lag_bytes", "bucket, destination"), "{{bucket}} {{destination}}"),), "bytes"),
+        Panel("Waiting tasks of batch jobs", (Query(_total("batch_tasks_waiting"), "tasks"),)),
         Panel("Queue events by type", (Query(_rate("queue_published_total", "type"), "{{type}}"),), "ops", is_stacked=True),
-        Panel("Dead letters", (Query("max(bleepstore_queue_dead_letters{SELECT})", "queue"), Query("max(bleepstore_notification_dead_letters{SELECT})", "notifications"))),
+        Panel("Dead letters", (Query(_total("queue_dead_letters"), "queue"), Query(_total("notification_dead_letters"), "notifications"))),
     ),
 )  # fmt: skip
 
 TIERS = Row(
     "The tiered backend",
     (
-        Panel("Bytes waiting for the cold tier", (Query("bleepstore_tier_lag_bytes{SELECT}", "{{instance}}"),), "bytes"),
-        Panel("Age of the oldest unshipped commit", (Query("bleepstore_tier_lag_seconds{SELECT}", "{{instance}}"),), "s"),
-        Panel("Size of the hot tier", (Query("bleepstore_tier_hot_bytes{SELECT}", "{{instance}}"),), "bytes"),
+        Panel("Bytes waiting for the cold tier", (Query(_per_store("bleepstore_tier_lag_bytes{SELECT}"), STORE),), "bytes"),
+        Panel("Age of the oldest unshipped commit", (Query(_per_store("bleepstore_tier_lag_seconds{SELECT}"), STORE),), "s"),
+        Panel("Size of the hot tier", (Query(_per_store("bleepstore_tier_hot_bytes{SELECT}"), STORE),), "bytes"),
     ),
 )  # fmt: skip
 

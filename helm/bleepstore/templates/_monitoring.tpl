@@ -30,3 +30,42 @@ metricRelabelings:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
+
+{{/*
+The label matchers that select this release's targets. The Prometheus operator names a job after the Service or the
+PodMonitor. Without a monitor the job is unknown, so the pods are selected by name.
+*/}}
+{{- define "bleepstore.targets" -}}
+{{- $full := include "bleepstore.fullname" . -}}
+namespace={{ .Release.Namespace | quote }},
+{{- if .Values.metrics.serviceMonitor.enabled -}}
+job={{ include "bleepstore.headless" . | quote }}
+{{- else if .Values.metrics.podMonitor.enabled -}}
+job="{{ default .Release.Namespace .Values.metrics.podMonitor.namespace }}/{{ $full }}"
+{{- else -}}
+pod=~"{{ $full }}-{{ ternary "[0-9]+" "[a-z0-9]+-[a-z0-9]{5}" (empty (include "bleepstore.isShared" .)) }}"
+{{- end -}}
+{{- end -}}
+
+{{/* YAML: the groups of files/rules.yaml, limited to this release, and with links to the runbook if it has a URL. */}}
+{{- define "bleepstore.ruleGroups" -}}
+{{- $groups := (include "bleepstore.file" (list . "files/rules.yaml") | fromYaml).groups -}}
+{{- if not $groups }}{{ fail "files/rules.yaml contains no rule groups" }}{{ end -}}
+{{- $wanted := int (ternary .Values.autoscaling.minReplicas .Values.replicas .Values.autoscaling.enabled) -}}
+{{- $scoped := printf "${1}{%s,${3}}" (include "bleepstore.targets" .) -}}
+{{- range $group := $groups -}}
+{{- $rules := list -}}
+{{- range $rule := $group.rules -}}
+{{- $expr := $rule.expr | replace "{job=\"bleepstore\"}" "" | replace "bleepstore:servers_wanted" (toString $wanted) -}}
+{{- $_ := set $rule "expr" (regexReplaceAll `\b(bleepstore[_:][\w:]+|up\b)(\{([^}]*)\})?` $expr $scoped | replace ",}" "}") -}}
+{{- if $rule.alert }}{{ $_ := set $rule.labels "release" $.Release.Name }}{{ end -}}
+{{- if and $rule.alert $.Values.metrics.prometheusRule.runbookUrl -}}
+{{- $_ := set $rule.annotations "runbook_url" (printf "%s#%s" $.Values.metrics.prometheusRule.runbookUrl (lower $rule.alert)) -}}
+{{- end -}}
+{{- /* A release that is scaled to zero is meant to have no server. */ -}}
+{{- if or $wanted (ne (toString $rule.alert) "BleepStoreHasNoServer") }}{{ $rules = append $rules $rule }}{{ end -}}
+{{- end -}}
+{{- $_ := set $group "rules" $rules -}}
+{{- end -}}
+{{- toYaml $groups -}}
+{{- end -}}

@@ -26,8 +26,6 @@ spec:
 {{- end }}
 {{- with .Values.metrics.prometheusRule }}
 {{- if .enabled }}
-{{- $groups := (include "bleepstore.file" (list $ "files/rules.yaml") | fromYaml).groups }}
-{{- if not $groups }}{{ fail "files/rules.yaml contains no rule groups" }}{{ end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
@@ -41,7 +39,7 @@ metadata:
   {{- end }}
 spec:
   groups:
-    {{- toYaml $groups | nindent 4 }}
+    {{- include "bleepstore.ruleGroups" $ | nindent 4 }}
     {{- with .extraGroups }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import pytest
@@ -15,15 +15,16 @@ from tests.system.prometheus.conftest import DASHBOARD, RULES, Scene
 from tests.system.prometheus.running import JOB
 
 VARIABLES = {
-    "$__rate_interval": "20s", "$__interval": "5s", "$__range": "1m", "$job": JOB, "$instance": ".*", "$bucket": ".*",
+    "$__rate_interval": "20s", "$__interval": "5s", "$__range": "1m",
+    "$namespace": ".*", "$job": JOB, "$instance": ".*", "$bucket": ".*",
 }  # fmt: skip
-COMPARISON = re.compile(r"\s*(==|>|<)\s*\d[\w.*+ ]*$")
+COMPARISON = re.compile(r"\s*(==|>|<)\s*(\d[\d.* ]*|bleepstore:servers_wanted)$")
 PROGRESS = re.compile(r"(unless .*increase.*) > 0")
 
 
-def filled(expr: str) -> str:
+def filled(expr: str, variables: Mapping[str, str] | None = None) -> str:
     """Return a dashboard query with its variables substituted, as Grafana sends it."""
-    for name, value in VARIABLES.items():
+    for name, value in (VARIABLES | dict(variables or {})).items():
         expr = expr.replace(name, value)
     assert "$" not in expr, expr
     return expr
@@ -43,7 +44,8 @@ def panel_queries() -> Iterator[Any]:
 def rule_expressions() -> Iterator[Any]:
     for group in yaml.safe_load(RULES.read_text())["groups"]:
         for rule in group["rules"]:
-            yield pytest.param(rule["expr"], id=rule.get("alert") or rule["record"])
+            if rule.get("alert") != "BleepStoreHasNoServer":  # which looks for series that do not exist
+                yield pytest.param(rule["expr"], id=rule.get("alert") or rule["record"])
 
 
 @pytest.mark.parametrize("expr", list(panel_queries()))
@@ -78,8 +80,8 @@ def scene_name(expr: str) -> str:
 
 def test_the_dashboards_variables_have_values(scene: Scene) -> None:
     asked = [each for each in dashboard()["templating"]["list"] if each["type"] == "query"]
-    assert [each["name"] for each in asked] == ["job", "instance", "bucket"]
-    for variable in asked:
+    assert [each["name"] for each in asked] == ["namespace", "job", "instance", "bucket"]
+    for variable in asked[1:]:  # these targets have no namespace
         metric, label = re.fullmatch(r"label_values\((.+), (\w+)\)", variable["definition"]).groups()  # type: ignore[union-attr]
         for _ in attempts():
             values = {labels[label] for labels, _ in scene.prometheus.query(filled(metric))}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import subprocess
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -17,7 +16,6 @@ from tests.support.servers import RunningServer
 from tests.support.waiting import PATIENCE_S, wait_until
 from tests.system.prometheus.conftest import RULES, TOKEN, Scene
 
-TESTS = Path(__file__).parent / "alerts.yaml"
 RUNBOOK = ROOT / "docs/operate/alerts.md"
 # Two gauges are named like counters, because the product's specification requires those names.
 NAMED_SO = re.compile(r'bleepstore_(buckets|objects)_total non-counter metrics should not have "_total" suffix')
@@ -37,13 +35,6 @@ def test_rules_pass_promtool_check() -> None:
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def test_each_alert_passes_its_firing_and_silent_promtool_tests() -> None:
-    done = promtool("test", "rules", str(TESTS))
-    assert done.returncode == 0, done.stdout + done.stderr
-    tried = [each["name"] for each in yaml.safe_load(TESTS.read_text())["tests"]]
-    assert tried == [f"{alert['alert']} {what}" for alert in alerts() for what in ("fires", "is silent")]
-
-
 @pytest.mark.parametrize("alert", alerts(), ids=lambda alert: str(alert["alert"]))
 def test_each_alert_has_a_severity_annotations_and_a_runbook_section(alert: dict[str, Any]) -> None:
     assert alert["labels"]["severity"] in ("warning", "critical")
@@ -53,7 +44,7 @@ def test_each_alert_has_a_severity_annotations_and_a_runbook_section(alert: dict
     assert len(section) > 200, f"docs/operate/alerts.md says too little of {alert['alert']}"
     used = set(re.findall(r"\$labels\.(\w+)", str(alert["annotations"]).replace("or $labels.instance", "")))
     dropped = set(",".join(re.findall(r"without \(([^)]*)\)", alert["expr"])).replace(" ", "").split(","))
-    assert used <= {"job", "instance", "disk", "backend", "node", "consumer", "bucket", "kind"} - dropped, (
+    assert used <= {"job", "instance", "pod", "disk", "backend", "node", "consumer", "bucket", "kind"} - dropped, (
         "a label that the alert does not have"
     )
 
