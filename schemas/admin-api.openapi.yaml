@@ -34,6 +34,7 @@ tags:
   - {name: Cluster, description: These operations need no quorum. They return 404 on a server that is not a node of a cluster.}
   - {name: Users}
   - {name: Groups}
+  - {name: Roles}
   - {name: Policies}
   - {name: Access keys}
   - {name: Buckets}
@@ -57,6 +58,52 @@ paths:
           description: Found.
           content:
             application/json: {schema: {$ref: '#/components/schemas/Status'}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/requests/running:
+    get:
+      operationId: ListRunningRequests
+      tags: [Server]
+      summary: ListRunningRequests
+      description: Returns the running requests of all workers and nodes.
+      x-iam-action: [admin:ServerTrace]
+      parameters:
+        - {$ref: '#/components/parameters/WatchedUser'}
+        - {$ref: '#/components/parameters/WatchedBucket'}
+        - {$ref: '#/components/parameters/WatchedOperation'}
+        - {$ref: '#/components/parameters/WatchedMinMs'}
+        - {$ref: '#/components/parameters/WatchedHeaders'}
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/RunningRequests'}}
+        '400': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/requests/finished:
+    get:
+      operationId: ListFinishedRequests
+      tags: [Server]
+      summary: ListFinishedRequests
+      description: >-
+        Returns the requests that have finished on any worker or node since the last call with the same `watcher`. The
+        first call only starts the queues. Call again at once if a worker `has_more`, and otherwise within 30 seconds.
+      x-iam-action: [admin:ServerTrace]
+      parameters:
+        - {name: watcher, in: query, required: true, description: A random id that the caller chooses., schema: {type: string, pattern: '^[0-9A-Za-z_-]{16,64}$'}}
+        - {name: errors, in: query, description: Only requests that have failed or were cut short., schema: {type: boolean}}
+        - {$ref: '#/components/parameters/WatchedUser'}
+        - {$ref: '#/components/parameters/WatchedBucket'}
+        - {$ref: '#/components/parameters/WatchedOperation'}
+        - {$ref: '#/components/parameters/WatchedMinMs'}
+        - {$ref: '#/components/parameters/WatchedHeaders'}
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/FinishedRequests'}}
+        '400': {$ref: '#/components/responses/Error'}
         default: {$ref: '#/components/responses/Error'}
 
   /admin/config:
@@ -693,6 +740,24 @@ paths:
           content:
             application/json: {schema: {$ref: '#/components/schemas/Attachments'}}
         '404': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/roles:
+    get:
+      operationId: ListRoles
+      tags: [Roles]
+      summary: ListRoles
+      description: Lists all roles by name, with their last use.
+      x-iam-action: [admin:ListUsers]
+      parameters:
+        - {$ref: '#/components/parameters/After'}
+        - {$ref: '#/components/parameters/Limit'}
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/RolePage'}}
+        '400': {$ref: '#/components/responses/Error'}
         default: {$ref: '#/components/responses/Error'}
 
   /admin/credentials:
@@ -1429,6 +1494,11 @@ components:
     signature: {type: apiKey, in: header, name: Authorization, description: AWS Signature Version 4.}
 
   parameters:
+    WatchedUser: {name: user, in: query, description: "Only the requests of this user, role or access key.", schema: {type: string}}
+    WatchedBucket: {name: bucket, in: query, description: Only the requests for this bucket., schema: {type: string}}
+    WatchedOperation: {name: operation, in: query, description: Only this operation., schema: {type: string}}
+    WatchedMinMs: {name: min_ms, in: query, description: Only requests that take at least this many milliseconds., schema: {type: number, minimum: 0}}
+    WatchedHeaders: {name: headers, in: query, description: Include the request headers that hold no secrets., schema: {type: boolean}}
     name: {name: name, in: path, required: true, schema: {type: string}}
     policy: {name: policy, in: path, required: true, description: The name of a policy., schema: {type: string}}
     user: {name: user, in: path, required: true, description: The name of a user., schema: {type: string}}
@@ -2008,6 +2078,113 @@ components:
         description: {type: string}
         policy: {type: [object, 'null'], description: Narrows what the user may do with this key.}
         inherited_policies: {$ref: '#/components/schemas/InheritedPolicies'}
+        last_use:
+          description: Only in responses to GET. It is null if a policy denies the caller iam:GetAccessKeyLastUsed.
+          oneOf: [{$ref: '#/components/schemas/LastUse'}, {type: 'null'}]
+
+    LastUse:
+      type: object
+      additionalProperties: false
+      required: [state, time, service, tracked_since]
+      properties:
+        state:
+          enum: [used, never, not_since_tracked, unknown]
+          description: '`never` needs a key or role that was created after `tracked_since`. `unknown` means that no use is recorded, and that `tracked_since` is null.'
+        time: {type: [string, 'null'], format: date-time, description: A use in the last clock hour that had any.}
+        service: {enum: [s3, iam, sts, admin, console, metrics, null]}
+        tracked_since: {type: [string, 'null'], format: date-time, description: 'Uses before this time may be missing. It is null on a read-only server, and until all nodes record uses.'}
+
+    RolePage:
+      type: object
+      additionalProperties: false
+      required: [roles, next]
+      properties:
+        next: {type: [string, 'null']}
+        roles:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [name, id, arn, created, description, policies, inline_policies, last_use]
+            properties:
+              name: {type: string}
+              id: {type: string}
+              arn: {type: string}
+              created: {type: [string, 'null'], format: date-time}
+              description: {type: string}
+              policies: {type: array, items: {type: string}}
+              inline_policies: {type: array, items: {type: string}}
+              last_use: {$ref: '#/components/schemas/LastUse'}
+
+    WatchedRequest:
+      type: object
+      additionalProperties: false
+      required: [request_id, started, duration_ms, operation, method, path, query, bucket, key, user, access_key, client]
+      properties:
+        request_id: {type: string}
+        started: {type: string, format: date-time}
+        duration_ms: {type: number}
+        operation: {type: string}
+        method: {type: string}
+        path: {type: string}
+        query: {type: object, additionalProperties: {type: string}, description: The parameters that hold no secrets.}
+        headers: {type: object, additionalProperties: {type: string}}
+        bucket: {type: [string, 'null']}
+        key: {type: [string, 'null']}
+        user: {type: [string, 'null'], description: Null unless the request has been authenticated.}
+        access_key: {type: [string, 'null']}
+        client: {type: [string, 'null']}
+        phase: {enum: [receiving, working, sending], description: Of a running request.}
+        declared_bytes: {type: [integer, 'null'], description: The Content-Length of a running request.}
+        status: {type: integer, description: This and the following are fields of a finished request.}
+        code: {type: [string, 'null']}
+        broken_by: {enum: [client, server, null]}
+        first_byte_ms: {type: number}
+        received_bytes: {type: integer}
+        sent_bytes: {type: integer}
+
+    WatchProblems:
+      type: array
+      description: A sentence for each node or worker whose requests are missing.
+      items: {type: string}
+
+    RunningRequests:
+      type: object
+      additionalProperties: false
+      required: [workers, problems]
+      properties:
+        problems: {$ref: '#/components/schemas/WatchProblems'}
+        workers:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [node, pid, requests, omitted]
+            properties:
+              node: {type: string}
+              pid: {type: integer}
+              requests: {type: array, items: {$ref: '#/components/schemas/WatchedRequest'}}
+              omitted: {type: integer, description: The number of younger requests that do not fit into the response.}
+
+    FinishedRequests:
+      type: object
+      additionalProperties: false
+      required: [workers, problems]
+      properties:
+        problems: {$ref: '#/components/schemas/WatchProblems'}
+        workers:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            required: [node, pid, requests, queue, passed, has_more]
+            properties:
+              node: {type: string}
+              pid: {type: integer}
+              requests: {type: array, items: {$ref: '#/components/schemas/WatchedRequest'}}
+              queue: {type: string, description: "The id of the worker's queue for this watcher. Records from before a new id may be missing."}
+              passed: {type: integer, description: The records that this queue has sent or dropped so far. Subtract those that you have received to get the number that you have missed.}
+              has_more: {type: boolean}
 
     InheritedPolicies:
       type: array

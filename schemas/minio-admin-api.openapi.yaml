@@ -415,6 +415,22 @@ paths:
             application/json: {schema: {$ref: '#/components/schemas/Quota'}}
         default: {$ref: '#/components/responses/Error'}
 
+  /trace:
+    get:
+      operationId: MinioTrace
+      description: Stream the finished requests of all workers and nodes, as lines of JSON, for `mc admin trace`.
+      x-iam-action: [admin:ServerTrace]
+      parameters:
+        - {name: s3, in: query, required: false, schema: {type: string}}
+        - {name: err, in: query, required: false, schema: {type: string}}
+        - {name: threshold, in: query, required: false, schema: {type: string}}
+      responses:
+        '200':
+          description: An endless response.
+          content:
+            text/event-stream: {schema: {type: string}}
+        default: {$ref: '#/components/responses/Error'}
+
   /datausageinfo:
     get:
       operationId: MinioDatausageinfo

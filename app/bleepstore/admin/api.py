@@ -30,6 +30,8 @@ from bleepstore.admin import (
     policies,
     replication,
     reports,
+    requests,
+    roles,
     users,
 )
 from bleepstore.admin.call import Call, call
@@ -41,12 +43,13 @@ from bleepstore.domain.errors import InternalError, MethodNotAllowed, S3Error
 from bleepstore.domain.names import new_request_id
 from bleepstore.domain.principals import ANONYMOUS
 from bleepstore.observe.health import SERVICE_HEADERS
-from bleepstore.s3.outcome import Outcome
+from bleepstore.s3.outcome import Outcome, tell_watchers
 from bleepstore.s3.routing.service_paths import ADMIN_METHODS, path_of
+from bleepstore.s3.wsgi_adapter import incoming_of
 
 BLUEPRINTS: Final = (
     monitoring.bp, cluster.bp, users.bp, groups.bp, policies.bp, credentials.bp, buckets.bp, replication.bp, events.bp, reports.bp,
-    access.bp, audit.bp, declared.bp, origins.bp, history.bp,
+    access.bp, audit.bp, declared.bp, origins.bp, history.bp, roles.bp, requests.bp,
 )  # fmt: skip
 _FALLBACK: Final = "nothing_here"
 
@@ -71,6 +74,7 @@ def admin_blueprint(server: Server) -> flask.Blueprint:
             address = server.proxies.client(headers, address)
         outcome = Outcome(new_request_id(), request.method, _operation(), remote_address=address)
         outcome.bucket = (request.view_args or {}).get("bucket", "")
+        outcome.incoming = incoming_of(request.environ, reads_body=False)
         flask.g.call = Call(server, outcome, ANONYMOUS)
         target, wire = request.environ["bleepstore.target"], request.environ["bleepstore.body"]
         principal, body = callers.receive(request.method, target, headers, wire)
@@ -113,7 +117,10 @@ def _end(response: flask.Response) -> flask.Response:
     response.headers.extend(SERVICE_HEADERS)
     outcome.status = response.status_code
     outcome.bytes_out = 0 if outcome.method == "HEAD" else response.content_length or 0
-    call().server.record(outcome, perf_counter() - outcome.started)
+    seconds = perf_counter() - outcome.started
+    tell_watchers(outcome, seconds)
+    outcome.incoming = None
+    call().server.record(outcome, seconds)
     return response
 
 

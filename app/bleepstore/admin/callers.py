@@ -15,6 +15,7 @@ from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.auth.public_secret import PublicSecret
 from bleepstore.config.state_file.schema import SEED_MAX_BYTES
+from bleepstore.core import last_use
 from bleepstore.domain.errors import InvalidRequest, MaxMessageLengthExceeded
 from bleepstore.domain.principals import Principal
 from bleepstore.s3.parsing.body import RequestPayload, Wire, read_all
@@ -67,6 +68,7 @@ class AdminAuthenticator:
         authenticated = self._server.authenticator.authenticate_for(SERVICES, method, path, query, headers.values)
         if authenticated.principal.is_anonymous:
             raise Unauthorized
+        last_use.note(self._server.store, authenticated.principal.subject, "admin")
         self._server.store.features[PublicSecret].require_direct(authenticated.principal, headers.values)
         self._server.store.mode.admit_caller(authenticated.principal)
         is_checked = self._server.config.auth.enabled

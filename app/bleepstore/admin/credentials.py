@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from heapq import merge
 from typing import Any
 
@@ -12,10 +13,11 @@ from bleepstore.admin import serializers
 from bleepstore.admin.call import PAGED, Paging, allowed, call
 from bleepstore.core.identities import users
 from bleepstore.core.identities.directory import Identities
+from bleepstore.core.last_use import LastUses
 from bleepstore.core.mode import Effect
 from bleepstore.domain.identities import AccessKey, User
 from bleepstore.domain.identity_errors import UnmodifiableEntity, ValidationError
-from bleepstore.domain.principals import ROOT
+from bleepstore.domain.principals import ROOT, key_subject
 
 bp = flask.Blueprint("credentials", __name__, url_prefix="/credentials")
 
@@ -34,7 +36,7 @@ def list_credentials() -> dict[str, Any]:
         for each in _all(call().identities, paging.after)
         if user in (None, each.user) and not permissions.is_denied("ListAccessKeys", User, each.user)
     )
-    return paging.page("credentials", found, serializers.credential, "access_key")
+    return paging.page("credentials", found, partial(_with_last_use, LastUses(call().store)), "access_key")
 
 
 @bp.post("")
@@ -64,7 +66,7 @@ def create_credential() -> tuple[dict[str, Any], int]:
 def get_credential(access_key: str) -> dict[str, Any]:
     key = _need(access_key)
     call().permissions.as_iam("ListAccessKeys", User, key.user)
-    return serializers.credential(key)
+    return _with_last_use(LastUses(call().store), key)
 
 
 @bp.patch("/<access_key>")
@@ -95,6 +97,12 @@ def delete_credential(access_key: str) -> tuple[str, int]:
     call().permissions.as_iam("DeleteAccessKey", User, _owner(access_key))
     users.delete_key(call().identities, call().by, access_key)
     return "", 204
+
+
+def _with_last_use(uses: LastUses, key: AccessKey) -> dict[str, Any]:
+    is_denied = call().permissions.is_denied("GetAccessKeyLastUsed", User, key.user)
+    use = None if is_denied else serializers.last_use(uses, key_subject(key.name, key.created_ms), key.created_ms)
+    return serializers.credential(key) | {"last_use": use}
 
 
 def _owner(access_key: str) -> str:

@@ -7,7 +7,8 @@ from typing import Any
 
 from bleepstore.admin.call import date
 from bleepstore.core.identities import records
-from bleepstore.domain.identities import AccessKey, Group, ManagedPolicy, User
+from bleepstore.core.last_use import LastUses
+from bleepstore.domain.identities import AccessKey, Group, ManagedPolicy, Role, User
 
 CONFIGURATION, STORE, BUILT_IN = "configuration", "store", "built-in"
 
@@ -50,6 +51,30 @@ def policy(of: ManagedPolicy) -> dict[str, Any]:
         "description": of.description,
         "created": date(of.created_ms),
         "updated": date(of.updated_ms),
+    }
+
+
+def role(of: Role) -> dict[str, Any]:
+    return {
+        "name": of.name,
+        "id": of.id,
+        "arn": of.arn,
+        "created": date(of.created_ms),
+        "description": of.description,
+        "policies": list(of.policies),
+        "inline_policies": sorted(of.inline),
+    }
+
+
+def last_use(uses: LastUses, subject: str, created_ms: int) -> dict[str, Any]:
+    """Call a key or role never used only if it was created while uses were being tracked."""
+    use, since_ms = uses.of(subject), uses.since_ms
+    unused = "unknown" if since_ms is None else "never" if created_ms >= since_ms else "not_since_tracked"
+    return {
+        "state": "used" if use else unused,
+        "time": date(use.moment_ms) if use else None,
+        "service": use.service if use else None,
+        "tracked_since": date(since_ms),
     }
 
 

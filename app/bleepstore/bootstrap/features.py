@@ -50,6 +50,7 @@ OF_STORES: Final = (
 )
 OF_SERVERS: Final = (
     Row("core.housekeeping:Housekeeping", lambda _: True),
+    Row("watching.feature:Watching", lambda _: True),
     Row("healing.feature:Healing", lambda config: config.storage.uses_pool),
     Row("backup.feature:Backups", lambda config: config.makes_backups or config.makes_safety_copies),
     Row("replication.feature:Replication", announced_as=tasks.FEED),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Callable
+from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING
 
@@ -33,7 +34,7 @@ from bleepstore.core.task_runner import TaskRunner
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.openid import OpenId
-from bleepstore.domain.principals import Principal
+from bleepstore.domain.principals import Principal, key_subject
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.observe.metrics.registry import Metrics, NoMetrics
@@ -156,9 +157,11 @@ def root(config: Config) -> Principal:
 
 def credentials(config: Config) -> dict[str, Credential]:
     """Return the credentials of root and of the users in the configuration, by access key."""
-    known = {config.auth.access_key: Credential(config.auth.access_key, config.auth.secret_key, root(config))}
-    for user in config.auth.users:
-        principal = Principal(user.id, user.name, user.access_key)
+    auth = config.auth
+    signer = replace(root(config), subject=key_subject(auth.access_key))
+    known = {auth.access_key: Credential(auth.access_key, auth.secret_key, signer)}
+    for user in auth.users:
+        principal = Principal(user.id, user.name, user.access_key, subject=key_subject(user.access_key))
         known[user.access_key] = Credential(user.access_key, user.secret_key, principal)
     return known
 

@@ -16,7 +16,7 @@ from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.metadata import properties
 from bleepstore.storage.erasure.disks.directory import BLOBS
-from bleepstore.storage.peers.record_format import ACCOUNTS, RecordFormat
+from bleepstore.storage.peers.record_format import ACCOUNTS, LAST_USE, RecordFormat
 
 
 class Cluster(Feature):
@@ -25,7 +25,11 @@ class Cluster(Feature):
         if config.storage.uses_pool:
             parts.features.provide(StatusReader(config, parts.metadata))
         if config.is_cluster:
-            upgrades = NodeUpgrades(RecordFormat(directory, ACCOUNTS).is_shared, SharedKey(directory).is_shared)
+            upgrades = NodeUpgrades(
+                know_accounts=RecordFormat(directory, ACCOUNTS).is_shared,
+                have_master_key=SharedKey(directory).is_shared,
+                record_last_use=RecordFormat(directory, LAST_USE).is_shared,
+            )
             parts.features.provide(upgrades)
         if config.is_cluster and config.storage.uses_pool:
             converted = ConvertedPool(parts.metadata, [f"{disk}/{BLOBS}" for disk in config.storage.erasure.disks])

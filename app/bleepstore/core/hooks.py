@@ -17,6 +17,7 @@ class NodeUpgrades:
 
     know_accounts: Callable[[], bool] = lambda: True  # a bucket policy can name a tenant by its account number
     have_master_key: Callable[[], bool] = lambda: True  # they can decrypt what this node encrypts with SSE-S3
+    record_last_use: Callable[[], bool] = lambda: True  # of access keys and roles
 
     @classmethod
     def from_config(cls, _: Config) -> Self:

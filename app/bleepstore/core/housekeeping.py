@@ -15,6 +15,7 @@ from bleepstore.core.gc.quarantine import quarantines
 from bleepstore.core.gc.sweep import Sweeper
 from bleepstore.core.integrity import damage
 from bleepstore.core.integrity.schedule import TASK as SCRUB, Schedule
+from bleepstore.core.last_use import UseRecorder
 from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
@@ -54,6 +55,10 @@ class Housekeeping(Feature):
         if store.access_logs is not None:
             worker.run("access_logs", Effect.CHANGE, partial(_deliver_access_logs, worker, store.access_logs))
         worker.run("announcements", Effect.NONE, partial(tasks.watch_announcements, store))
+        if self.config.auth.enabled:
+            uses = store.features[UseRecorder]
+            worker.run("last_use", Effect.NONE, partial(uses.run_forever, store, store.now_ms()))
+            store.tasks.on_exit.append(partial(uses.save_before_exit, store))
 
 
 def _scrub(worker: Worker, schedule: Schedule) -> None:

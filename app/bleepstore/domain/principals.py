@@ -108,6 +108,7 @@ class Principal:
       identity.
     * `origin`: where the credentials came from. It is empty for access keys that are defined in the server's
       configuration.
+    * `subject`: the access key or role whose last use a request of this caller is (core/last_use.py), if any.
     """
 
     id: str  # canonical user id: 64 hexadecimal digits
@@ -117,6 +118,7 @@ class Principal:
     member: CallerIdentity | None = None  # the IAM identity and policies of a user, a role or a restricted access key
     values: Mapping[str, tuple[str, ...]] | None = field(default=None, compare=False)
     origin: Origin = field(default=Origin(), compare=False)
+    subject: str = field(default="", compare=False)
 
     @property
     def is_anonymous(self) -> bool:
@@ -149,3 +151,12 @@ class Principal:
 
 
 ANONYMOUS = Principal(id="")
+
+
+def key_subject(access_key: str, created_ms: int = 0) -> str:
+    """Return the `Principal.subject` of an access key. Keys from the configuration have no time of creation."""
+    return f"key/{access_key}/{created_ms}"
+
+
+def role_subject(name: str, role_id: str) -> str:
+    return f"role/{name}/{role_id}"

@@ -6,6 +6,7 @@ from bleepstore.core.identities import users
 from bleepstore.domain.identities import ARN_PREFIX, AccessKey, User
 from bleepstore.domain.identity_errors import NoSuchEntity, UnmodifiableEntity, ValidationError
 from bleepstore.domain.names import shown
+from bleepstore.domain.principals import key_subject
 from bleepstore.domain.xml_text import element
 from bleepstore.iam import responses, targets
 from bleepstore.iam.call import Call
@@ -51,18 +52,18 @@ def delete_access_key(call: Call) -> None:
 
 
 def get_access_key_last_used(call: Call) -> str:
-    """Handle GetAccessKeyLastUsed. The server does not record when access keys are used.
-
-    The response is therefore always the one that AWS sends for a key without usage data.
-    """
     name = call.need("AccessKeyId")
-    key = call.identities.find(AccessKey, name)
+    configured = call.identities.configured.get(name)
+    key = AccessKey(name=name, user=configured.principal.name) if configured else call.identities.find(AccessKey, name)
     user = None if key is None else targets.find(call.identities, User, key.user)
     call.require(call.action, f"{ARN_PREFIX}user/*" if user is None else user.arn, named=name)
-    if user is None:
+    if key is None or user is None:
         raise NoSuchEntity(f"The Access Key with id {shown(name)} cannot be found.")
-    unknown = "<AccessKeyLastUsed><ServiceName>N/A</ServiceName><Region>N/A</Region></AccessKeyLastUsed>"
-    return f"{element('UserName', user.name)}{unknown}"
+    use = call.last_uses.of(key_subject(name, key.created_ms))
+    details = element("ServiceName", "N/A") + element("Region", "N/A")  # as AWS describes a key without a known use
+    if use is not None:
+        details = element("ServiceName", use.service) + responses.when_and_where(call, use)
+    return f"{element('UserName', user.name)}<AccessKeyLastUsed>{details}</AccessKeyLastUsed>"
 
 
 def _key(call: Call) -> str:

@@ -117,5 +117,6 @@ def _in_detail(call: Call, found: IdentityRecord, uses: Uses) -> str:
         names = responses.members("GroupList", found.groups)
         return f"{responses.in_full(found, identities)}{names}{policies_of}"
     if isinstance(found, Role):
-        return f"{responses.in_full(found, identities)}{responses.members('InstanceProfileList', ())}{policies_of}"
+        profiles, last_used = responses.members("InstanceProfileList", ()), responses.role_last_used(call, found)
+        return f"{responses.in_full(found, identities)}{profiles}{policies_of}{last_used}"
     return f"{responses.summary(found)}{policies_of}"

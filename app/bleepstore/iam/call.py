@@ -5,9 +5,11 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from urllib.parse import parse_qsl
 
 from bleepstore.core.identities.directory import Identities
+from bleepstore.core.last_use import LastUses
 from bleepstore.domain.errors import AccessDenied, S3Error
 from bleepstore.domain.identities import ARN_PREFIX, Actor
 from bleepstore.domain.identity_errors import ValidationError
@@ -57,7 +59,7 @@ def read_parameters(raw_query: str, body: bytes) -> dict[str, str]:
     return parameters
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Call:
     request: S3Request
     parameters: Mapping[str, str]
@@ -65,6 +67,10 @@ class Call:
     @property
     def identities(self) -> Identities:
         return self.request.store.identities()
+
+    @cached_property
+    def last_uses(self) -> LastUses:
+        return LastUses(self.request.store)
 
     @property
     def principal(self) -> Principal:

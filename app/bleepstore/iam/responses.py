@@ -9,8 +9,10 @@ from urllib.parse import quote
 
 from bleepstore.core.identities.condition_keys import arn_of_policy
 from bleepstore.core.identities.directory import Identities
+from bleepstore.core.last_use import Use
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.identities import Group, IdentityRecord, ManagedPolicy, PolicyTarget, PolicyVersion, Role, User
+from bleepstore.domain.principals import role_subject
 from bleepstore.domain.types import Tags
 from bleepstore.domain.xml_text import boolean, element, optional
 from bleepstore.iam.call import Call
@@ -86,6 +88,15 @@ def summary(found: User | Group | Role) -> str:
 
 def in_full(found: User | Role, identities: Identities) -> str:
     return f"{summary(found)}{boundary(found, identities)}{tags(found.tags) if found.tags else ''}"
+
+
+def role_last_used(call: Call, role: Role) -> str:
+    use = call.last_uses.of(role_subject(role.name, role.id))
+    return f"<RoleLastUsed>{'' if use is None else when_and_where(call, use)}</RoleLastUsed>"
+
+
+def when_and_where(call: Call, use: Use) -> str:
+    return date("LastUsedDate", use.moment_ms) + element("Region", call.request.store.region or "N/A")
 
 
 def boundary(found: User | Role, identities: Identities) -> str:

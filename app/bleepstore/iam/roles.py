@@ -29,7 +29,8 @@ def create_role(call: Call) -> str:
 
 
 def get_role(call: Call) -> str:
-    return f"<Role>{responses.in_full(targets.target(call, Role), call.identities)}</Role>"
+    role = targets.target(call, Role)
+    return f"<Role>{responses.in_full(role, call.identities)}{responses.role_last_used(call, role)}</Role>"
 
 
 def list_roles(call: Call) -> str:

@@ -6,11 +6,12 @@ import json
 import logging
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
 from bleepstore.auth.canonical import query_pairs
 from bleepstore.auth.sigv4 import session_token
+from bleepstore.core import last_use
 from bleepstore.core.identities import sessions
 from bleepstore.core.identities.attachments import checked
 from bleepstore.core.identities.directory import tag_values
@@ -20,7 +21,7 @@ from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.identities import Role
 from bleepstore.domain.identity_errors import ValidationError
-from bleepstore.domain.principals import Origin, PolicyLimits
+from bleepstore.domain.principals import Origin, PolicyLimits, role_subject
 from bleepstore.domain.types import Tags
 from bleepstore.domain.xml_text import element
 from bleepstore.iam.call import Call
@@ -66,8 +67,12 @@ def issue(call: Call, spec: SessionSpec, by: str = "") -> str:
     """
     if call.get("SerialNumber") or call.get("TokenCode"):
         raise AccessDenied("MultiFactorAuthentication failed: no user of this server has an MFA device.")
+    if spec.user and call.principal.subject:
+        spec = replace(spec, values={**spec.values, sessions.SUBJECT: (call.principal.subject,)})
     session = _session(spec, int(time.time()))
     credentials = sessions.issue(call.identities.key, session, metadata=call.identities.metadata)
+    if spec.role is not None:
+        last_use.note(call.request.store, role_subject(spec.role.name, spec.role.id), "sts")
     _log.info(
         "session.issued",
         extra={

@@ -33,6 +33,9 @@ LOGOUTS = _declare("console_logouts", _WITH_USERS, "the console's sessions")
 TARGETS = _declare("notification_targets", _WITH_USERS | Transfer.REHEARSAL, "the notification targets")
 POLICIES_BOUND = _declare("policies_bound", _DATABASE | Transfer.REHEARSAL, "the sign that old policies have ids")
 MEMBERSHIPS = _declare("session_membership/*", _DATABASE, "the groups of sessions")
+LAST_USES = _declare("last_use/*", _DATABASE, "the last use of keys and roles")
+# A restore loses the uses since its backup, so tracking begins again.
+LAST_USE_SINCE = _declare("last_use_since", Transfer.CONVERSION, "the time since which uses are tracked")
 
 BACKUP_RUNS = _declare("backup_runs", _EXPORTED, "the list of backups")
 BACKUP_SNAPSHOTS = _declare("backup_snapshots/*", _DATABASE, "the list of a repository's snapshots")

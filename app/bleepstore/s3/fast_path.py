@@ -61,6 +61,7 @@ class FastPath:
         """Like `takes`, for ListBuckets, IAM, STS and MinIO's admin API. The pipeline routes these itself."""
         return (
             (raw_target == "/" or raw_target.startswith(MINIO_ADMIN_PATHS))
+            and "/trace?" not in raw_target  # `mc admin trace` must be able to break its connection
             and "authorization" in headers.values  # a browser at "/" may be sent to the console
             and not self._has_hooks
             and not self._pipeline.is_for_website(headers)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from time import perf_counter
-from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from bleepstore.domain.errors import InternalError, S3Error
 from bleepstore.domain.principals import ANONYMOUS, Principal
@@ -51,6 +51,17 @@ class AccessLog(Protocol):
     def end(self, outcome: Outcome) -> None: ...
 
 
+class Arrived(Protocol):
+    """What watchers read of an `Incoming`, whose module depends on this one."""
+
+    @property
+    def raw_target(self) -> str: ...
+    @property
+    def headers(self) -> Any: ...
+    @property
+    def wire(self) -> Any: ...
+
+
 @dataclass(slots=True)
 class Outcome:
     """The result of a request.
@@ -77,9 +88,18 @@ class Outcome:
     access_log: AccessLog | None = None  # set if the bucket has access logging
     # Set if the bucket has metrics configurations. Given `key`, it returns the ids of those that select the request.
     filters: Callable[[str], Sequence[str]] | None = None
+    incoming: Arrived | None = None  # set while the request is running; `admin top` finds the request by this
+    first_byte_s: float | None = None  # the time from `started` to the beginning of the response
 
 
 Recorder = Callable[[Outcome, float], None]  # takes an outcome and the duration in seconds
+
+WATCHERS: Final[list[Recorder]] = []  # of this process; empty unless somebody runs `admin trace`
+
+
+def tell_watchers(outcome: Outcome, seconds: float) -> None:
+    for watcher in WATCHERS:
+        watcher(outcome, seconds)
 
 
 class RequestTracker:
@@ -111,10 +131,12 @@ class RequestTracker:
         outcome, counts = self.outcome, self._counts
         if outcome.access_log is not None:
             outcome.access_log.begin(outcome, whole_bytes)
-        if counts is None or self._is_begun:
+        if self._is_begun:
             return
         self._is_begun = True
-        seconds = perf_counter() - outcome.started
+        outcome.first_byte_s = seconds = perf_counter() - outcome.started
+        if counts is None:
+            return
         if outcome.filters is not None:
             self._filter_labels = counts.by_filter.first(outcome, outcome.filters(outcome.key), seconds)
         if whole_bytes is None:
@@ -145,6 +167,9 @@ class RequestTracker:
             counts.over()
         if outcome.access_log is not None:
             outcome.access_log.end(outcome)
+        if WATCHERS:
+            tell_watchers(outcome, seconds)
+        outcome.incoming = None
         self._record(outcome, seconds)
 
     __call__ = end

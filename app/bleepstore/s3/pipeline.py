@@ -19,6 +19,7 @@ from bleepstore.auth import payload_mode
 from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.auth.public_secret import PublicSecret
+from bleepstore.core import last_use
 from bleepstore.core.lookup import NEEDS_CURRENT, last_seen_bucket, require_writable, store_id, version_at_once
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
@@ -115,6 +116,7 @@ class Pipeline:
         self._record = record
         self._counts = counts
         self._unhashed = UnhashedBodies(store.monotonic)
+        self._noted = store.features[last_use.UseRecorder].noted
 
     def route(self, method: str, raw_target: str, headers: Headers) -> Routed | None:
         """Parse and route a bucket or object request, without authenticating or authorising it.
@@ -233,7 +235,7 @@ class Pipeline:
     def track(self, incoming: Incoming) -> RequestTracker:
         """Begin to record a request. `handle` does this itself."""
         outcome = Outcome(new_request_id(), incoming.method)
-        outcome.remote_address = incoming.remote_address
+        outcome.incoming, outcome.remote_address = incoming, incoming.remote_address
         if self._proxies is not None:
             outcome.remote_address = self._proxies.client(incoming.headers, incoming.remote_address)
         if self._settings.traces:
@@ -346,6 +348,8 @@ class Pipeline:
         authenticated = None if parsed_signature is None else self.authenticator.verify(parsed_signature)
         authenticated = authenticated or self._authenticate(method, target, headers, services)
         principal = authenticated.principal
+        if principal.subject not in self._noted:
+            last_use.note(self._store, principal.subject, _service_of(incoming, rule))
         self._store.mode.admit_caller(principal)
         outcome.principal = principal
         if self._public_secret is not None:
@@ -418,6 +422,13 @@ class Pipeline:
             return self.router.match(method, target, query, headers), None
         except S3Error as error:
             return None, error
+
+
+def _service_of(incoming: Incoming, rule: Rule | None) -> str:
+    """Name the API that a request uses. IAM and STS differ only in their signature until the body has been read."""
+    if rule is None or rule.operation != "IAM":
+        return "admin" if rule is not None and rule.operation == "MinioAdmin" else "s3"
+    return "sts" if "/sts/aws4_request" in (incoming.headers.get("authorization") or "") else "iam"
 
 
 def _may_have_slashes(request: S3Request) -> bool:

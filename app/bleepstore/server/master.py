@@ -34,6 +34,7 @@ from bleepstore.server.reload import Reloading, reload
 from bleepstore.server.startup_log import announce, warn, warn_after_reload
 from bleepstore.util import syscalls
 from bleepstore.util.frozen import frozen_dataclass
+from bleepstore.watching import sockets
 
 if TYPE_CHECKING:
     from bleepstore.cluster.node.forker import Supervision
@@ -81,6 +82,7 @@ class MasterHooks:
             sys.exit("bleepstore: cannot start: server.workers: 0 works only with `bleepstore serve`")
         syscalls.prepare_to_fork()
         open_files.raise_limit()
+        sockets.prepare()
         self._configure_observability()
         warn(self.config)
         server.master_state = MasterState(secrets.token_hex(8), *os.pipe(), ConnectionBalancer(), self.config)

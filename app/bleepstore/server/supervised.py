@@ -8,7 +8,7 @@ from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
 from logging import getLogger
-from typing import Final, NoReturn
+from typing import Any, Final, NoReturn
 
 from gunicorn.systemd import sd_notify
 
@@ -31,6 +31,7 @@ from bleepstore.server.certificate import check_certificate
 from bleepstore.server.placeholder import Placeholder
 from bleepstore.server.reload import Reread, reread_or_keep
 from bleepstore.util.file_modes import with_user_advice
+from bleepstore.watching import question, sockets
 
 # Commands such as `restore` take the data directory's ordinary lock while the supervisor keeps running.
 LOCK_NAME: Final = ".supervisor.lock"
@@ -45,6 +46,7 @@ def supervise(
     """Run the supervisor until it is stopped, then exit the process. Call this before any thread has been started."""
     logging.configure(config.server.log_level, config.server.log_format)
     activity = Activity()
+    sockets.prepare()
     channel = forker.start(partial(_master, config, reread, run_master), import_master, activity)
     open_files.raise_limit()
     with ExitStack() as held:
@@ -66,6 +68,7 @@ def supervise(
             services.server.route("node.pause", supervisor.pause, (Refusal, ValueError))
             raft_directory = os.path.join(config.cluster.data_dir, RAFT_DIRECTORY)
             services.server.route("node.room", lambda _: {"bytes": joining.room_bytes(raft_directory)})
+            services.server.route(question.ROUTE, partial(_ask_workers, config))
             services.server.start()
         except (Refusal, DataLocked, ConfigError, S3Error, OSError) as error:
             sys.stderr.write(f"bleepstore: cannot start: {with_user_advice(str(error))}\n")
@@ -82,6 +85,12 @@ def _master(config: Config, reread: Reread | None, run_master: RunMaster, superv
     except ConfigError as error:
         sys.stderr.write(f"bleepstore: {with_user_advice(str(error))}\n")
         raise SystemExit(EXIT_USAGE) from None
+
+
+def _ask_workers(config: Config, fields: dict[str, Any]) -> dict[str, Any]:
+    from bleepstore.watching.asking import ask_workers
+
+    return ask_workers(config.cluster.node_id, question.Question.parse(fields))
 
 
 def _notify_systemd() -> None:

@@ -66,6 +66,7 @@ def test_an_access_key_is_limited_by_its_policy_and_its_secret_is_shown_once(
     assert client_of(administered, keys).get_object(Bucket=name, Key="k")["Body"].read() == b"x"
     assert not may_list(administered, keys, name)
     found = admin.ask("GET", f"/admin/credentials/{keys.access_key}").body
+    assert found.pop("last_use")
     assert found == {field: value for field, value in made.items() if field != "secret_key"}
     admin.ask("PATCH", f"/admin/credentials/{keys.access_key}", {"policy": None})
     assert may_list(administered, keys, name)

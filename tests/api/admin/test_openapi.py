@@ -86,7 +86,8 @@ def test_every_operation_responds_as_documented(admin: Admin, administered: Runn
         assert ask("PUT", f"/admin/{kind}/{name}/policies/readonly").status == 200
         assert ask("DELETE", f"/admin/{kind}/{name}/policies/readonly").status == 200
     assert ask("GET", f"/admin/users/{name}/access?bucket={name}&key=a").status == 200
-    assert ask("GET", "/admin/audit").status == 200
+    for path in ("audit", "roles", "requests/running", f"requests/finished?watcher={name}{name}"):
+        assert ask("GET", f"/admin/{path}").status == 200
     for path in (f"buckets/{name}/quota", f"users/{name}/quota"):
         limits = {"max_bytes": 5_000_000, "max_objects": None}
         assert ask("PUT", f"/admin/{path}", limits).body == {**limits, "objects": 0, "size_bytes": 0}

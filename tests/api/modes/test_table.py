@@ -35,7 +35,7 @@ from tests.support.servers import RunningServer
 COLUMNS = {"Reads": Effect.READ, "Changes": Effect.CHANGE, "Sending": Effect.SEND, "Purging": Effect.PURGE,
            "Background tasks": Effect.TASK}  # fmt: skip
 QUERIES_BY_POST = {"SelectObjectContent", "DownloadListedObjects"}
-ABOUT_THE_SERVER = re.compile(r"/admin/(status|config|metrics|storage/status|cluster/.*)")
+ABOUT_THE_SERVER = re.compile(r"/admin/(status|config|metrics|storage/status|cluster/.*|requests/.*)")
 CONTROL = {"x-amz-account-id": "000000000000"}
 
 
@@ -80,7 +80,7 @@ def routes() -> Iterator[Route]:
         is_about_caller = action.service == "sts" and not name.startswith("Assume")
         yield Route(name, Effect.NONE if is_about_caller else kinds, "GET", f"/?Action={name}&Version=1", {}, "iam")
     for path, each in OPERATIONS.items():
-        kinds = Effect.NONE if path == "info" else by_method(each.method)
+        kinds = Effect.NONE if path in ("info", "trace") else by_method(each.method)
         yield Route(name_of(path), kinds, each.method, f"/minio/admin/v3/{path}", {}, "minio")
     for each in operations().values():
         kinds = by_method(each.method) | (Effect.SEND if each.name == "ResendDeadLetter" else 0)

@@ -8,11 +8,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from bleepstore.admin.minio import groups, keys, policies, quotas, replication, server, space, targets, users
+from bleepstore.admin.minio import groups, keys, policies, quotas, replication, server, space, targets, trace, users
 from bleepstore.admin.minio.call import NO_GROUP, NO_KEY, NO_POLICY, NO_USER, Call
 from bleepstore.admin.permissions import ATTACHES
 from bleepstore.core.mode import Effect
 from bleepstore.s3.request import S3Response
+from bleepstore.watching.question import ACTION
 
 
 class Operation(NamedTuple):
@@ -74,6 +75,7 @@ OPERATIONS: Final[Mapping[str, Operation]] = {
     "list-remote-targets": Operation("GET", _READ, replication.list_all, ("admin:GetBucketTarget",)),
     "remove-remote-target": Operation("DELETE", _WRITE, replication.remove, ("admin:SetBucketTarget",)),
     "info": Operation("GET", _NONE, server.info, ("admin:ServerInfo",)),
+    "trace": Operation("GET", _NONE, trace.respond, (ACTION,)),
     "datausageinfo": Operation("GET", _READ, space.usage, ("admin:DataUsageInfo",)),
     "set-config-kv": Operation("PUT", _WRITE, targets.put, ("admin:ConfigUpdate",)),
     "get-config-kv": Operation("GET", _READ, targets.info, ("admin:ConfigUpdate",)),
@@ -86,7 +88,7 @@ _ADVICE: Final = (
      "Settings are in its configuration file and in environment variables. For notify_KIND, see docs/tasks/targets.md."),
     (("heal", "background-heal"), "To check the stored data, run: bleepstore fsck"),
     (("update",), "Install a newer package or image instead."),
-    (("trace", "log"), "Its requests and errors are in its log."),
+    (("log",), "Its errors are in its log."),
     (("kms", "key"), "Its master keys are in the setting encryption.keys."),
     (("idp/ldap", "idp-config"), "Its users are its own, or come from an OpenID Connect provider."),
 )  # fmt: skip

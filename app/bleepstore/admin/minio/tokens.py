@@ -17,6 +17,7 @@ from bleepstore.admin.flask_request import current_request
 from bleepstore.admin.permissions import Permissions
 from bleepstore.auth.credentials import Credential
 from bleepstore.auth.public_secret import PublicSecret
+from bleepstore.core import last_use
 from bleepstore.core.store import Store
 from bleepstore.s3.parsing.proxies import TrustedProxies
 
@@ -47,6 +48,7 @@ def reads_metrics(
         return False
     if not hmac.compare_digest(hmac.digest(credential.secret_key.encode(), signed.encode(), "sha512"), given):
         return False
+    last_use.note(store, credential.principal.subject, "metrics")
     request = current_request(store, proxies, credential.principal)
     store.features[PublicSecret].require_direct(credential.principal, request.headers.values)
     return Permissions(request).may("admin:Prometheus")

@@ -27,6 +27,7 @@ from bleepstore.cli.admin.common import (
 )
 from bleepstore.cli.admin.events import add_events
 from bleepstore.cli.admin.replication import add_replication
+from bleepstore.cli.admin.watching import add_watching
 from bleepstore.cli.config_show import as_yaml
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.cli.spellings import add_endpoint_url
@@ -51,10 +52,12 @@ def add_command(top: Commands, text: str) -> None:
         return add_to_group
 
     _add_state(group())
+    add_watching(group())
     add_apply(group())
     identities.add_users(group("users", "Manage users."))
     identities.add_keys(group("keys", "Manage access keys."))
     identities.add_groups(group("groups", "Manage groups. A group's policies apply to all of its members."))
+    identities.add_roles(group("roles", "Inspect roles. Use IAM to manage them."))
     identities.add_policies(group("policies", "Manage policies, which define what users may do."))
     _add_buckets(group("buckets", "Inspect the buckets of all owners, set their quotas, and rewind or fork them."))
     origins.add_origins(group("origin", "Serve existing directories and buckets, and take them over."))

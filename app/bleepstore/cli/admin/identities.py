@@ -26,7 +26,8 @@ from bleepstore.domain.identities import replacement_warning
 from bleepstore.observe.terminal import print_json
 
 _USER_COLUMNS: Final = ("name", "enabled", "source", "groups", "policies", "access_keys")
-_KEY_COLUMNS: Final = ("access_key", "user", "enabled", "expires", "source", "created", "narrowed", "label")
+_KEY_COLUMNS: Final = ("access_key", "user", "enabled", "expires", "source", "created", "last_use", "narrowed", "label")
+_ROLE_COLUMNS: Final = ("name", "created", "last_use", "policies", "description")
 
 
 def add_users(add: Add) -> None:
@@ -78,13 +79,13 @@ def _revoke_sessions(client: AdminClient, options: Options) -> None:
 
 
 def add_keys(add: Add) -> None:
-    parser = add("list", _list_keys, "List access keys.")
+    parser = add("list", _list_keys, "List access keys, with their last use.")
     parser.add_argument("--user", metavar="USER", help="list only this user's keys")
     parser = add("add", _create_key, "Add an access key and print its secret key, which is shown only once.", "USER")
     parser.add_argument("user", metavar="USER", help="the user who owns the key")
     parser.add_argument("--access-key", metavar="ID", help="the access key ID; default: random")
     _add_key_options(parser)
-    named(add("show", partial(show, "credentials"), "Show an access key, without its secret.", "KEY"), "credentials")
+    named(add("show", _show_key, "Show an access key, without its secret.", "KEY"), "credentials")
     parser = named(add("change", _change_key, "Change a key's expiry, policy, label or secret.", "KEY"), "credentials")
     _add_key_options(parser)
     parser.add_argument(
@@ -118,8 +119,26 @@ def _list_keys(client: AdminClient, options: Options) -> None:
 
 def _print_keys(keys: list[dict[str, Any]], options: Options) -> None:
     if not prints_json(keys, options):
-        rows = [key | {"narrowed": bool(key["policy"] or key.get("inherited_policies"))} for key in keys]
+        rows = [_in_words(key) | {"narrowed": bool(key["policy"] or key.get("inherited_policies"))} for key in keys]
         print_rows(rows, _KEY_COLUMNS, options)
+
+
+def _show_key(client: AdminClient, options: Options) -> None:
+    key = client.request("GET", "credentials", options.name)
+    print_one(key if options.as_json else _in_words(key), options)
+
+
+def _in_words(found: dict[str, Any]) -> dict[str, Any]:
+    """Return a key or role with its last use as text. An older server reports no use."""
+    use: dict[str, Any] = found.get("last_use") or {"state": "unknown"}
+    text, since = use["state"], use.get("tracked_since") or ""
+    if text == "not_since_tracked":
+        text = f"not since {since[:16]}Z"
+    elif text == "used":
+        # After a restore, or on a read-only server, later uses may be missing.
+        doubt = "" if since and since <= use["time"] else " or later"
+        text = f"{use['time'][:16]}Z{doubt} ({use['service']})"
+    return found | {"last_use": text}
 
 
 def _create_key(client: AdminClient, options: Options) -> None:
@@ -150,6 +169,15 @@ def _key_fields(options: Options) -> dict[str, Any]:
     if options.secret_stdin:
         found["secret_key"] = secret_from_stdin()
     return found
+
+
+def add_roles(add: Add) -> None:
+    add("list", _list_roles, "List all roles, with their last use.")
+
+
+def _list_roles(client: AdminClient, options: Options) -> None:
+    roles = list(client.all("roles"))
+    print_rows(roles if options.as_json else [_in_words(each) for each in roles], _ROLE_COLUMNS, options)
 
 
 def add_groups(add: Add) -> None:

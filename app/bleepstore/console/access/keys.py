@@ -1,4 +1,4 @@
-"""The pages of access keys, and the snippets that connect a client."""
+"""The pages of access keys and roles, and the snippets that connect a client."""
 
 from __future__ import annotations
 
@@ -20,6 +20,11 @@ bp = flask.Blueprint("keys", __name__)
 @bp.get("/keys")
 def index() -> str:
     return render("access/keys", found=page_of("credentials"))
+
+
+@bp.get("/roles")
+def roles() -> str:
+    return render("access/roles", found=page_of("roles"))
 
 
 @bp.get("/keys/new")

@@ -19,6 +19,7 @@ from bleepstore.console import forms
 from bleepstore.console.context import browser_request, config, services, store, visitor
 from bleepstore.console.login import sessions
 from bleepstore.console.pages import render
+from bleepstore.core import last_use
 from bleepstore.domain.errors import S3Error, SignatureDoesNotMatch
 from bleepstore.domain.names import new_request_id
 from bleepstore.domain.principals import ANONYMOUS, Principal
@@ -51,6 +52,7 @@ def log_in() -> Response:
     except S3Error as error:
         _record("ConsoleLogin", ANONYMOUS, error)
         return login_page(error.message, error.status)
+    last_use.note(store(), found.principal.subject, "console")
     return welcome(found, forms.exact("next"))
 
 

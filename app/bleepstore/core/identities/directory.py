@@ -38,7 +38,7 @@ from bleepstore.domain.names import ACCOUNT_ID
 from bleepstore.domain.openid import OpenId
 from bleepstore.domain.policy import identity as identity_policies
 from bleepstore.domain.policy.model import Policy
-from bleepstore.domain.principals import ROOT, Origin, PolicyLimits, Principal
+from bleepstore.domain.principals import ROOT, Origin, PolicyLimits, Principal, key_subject, role_subject
 from bleepstore.domain.types import Tags
 from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata import properties
@@ -139,7 +139,8 @@ class Identities(Records):
         if not (secret := self.secret_of(key)):
             _log.warning("access_key.not_decrypted", extra={"access_key": access_key, "advice": _NOT_DECRYPTED})
             return None
-        return Credential(access_key, secret, replace(principal, origin=origin)), until_s
+        principal = replace(principal, origin=origin, subject=key_subject(access_key, key.created_ms))
+        return Credential(access_key, secret, principal), until_s
 
     def session(self, access_key: str, token: str, now_s: float) -> Credential:
         """Return the credential for a session token. Raises: InvalidToken, ExpiredToken, SessionEnded."""
@@ -275,7 +276,9 @@ class Identities(Records):
             return None
         limits = (*origin.limits, *origin.role_limits)
         principal = self._session_principal(replace(session, limits=limits), origin.user, access_key)
-        return None if principal is None else replace(principal, origin=origin)
+        (key,) = session.values.get(sessions.SUBJECT, ("",))
+        subject = role_subject(session.role, session.ties.role_id) if session.role else key
+        return None if principal is None else replace(principal, origin=origin, subject=subject)
 
     def _origin(self, ties: Ties, limits: PolicyLimits) -> Origin | None:
         """Return the user and inherited restrictions (`Origin`) of an STS session, or None if the session is invalid.

@@ -36,6 +36,7 @@ _GROUPS: Final = "jwt:groups"
 _TIES: Final = "Ties"
 _MEMBERSHIP: Final = "Membership"  # stored likewise: the digest of the groups and policies (see memberships.py)
 STAMP: Final = "Stamp"  # stored likewise, in a token that stands for an access key (see `stamps.delegate`)
+SUBJECT: Final = "Key"  # stored likewise, in a user's session: the `Principal.subject` of the key that has made it
 
 
 class Ties(NamedTuple):

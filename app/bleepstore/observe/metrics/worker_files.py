@@ -4,32 +4,27 @@ A file is named after a worker index, not a process ID. A worker that replaces a
 continues its counts. A killed worker therefore loses no counts, and restarts do not accumulate files. A worker holds
 its index with a file lock, which the kernel releases when the worker exits for any reason.
 
-    <parent>/bleepstore-metrics-XXXX/alive          locked by the master and, through inheritance, by its workers
+    <parent>/bleepstore-metrics-XXXX/alive          see runtime/server_directory.py
                                      slot-0.lock    locked by the worker with index 0; holds its PID and start time
                                      slot-0.cells   that worker's counters (mmap_values.py)
                                      buckets        the bucket names used as labels, one per line
-
-If `alive` is not locked, the directory was left by a killed server, and the next server to start removes it.
 """
 
 from __future__ import annotations
 
 import contextlib
-import fcntl
 import os
-import shutil
-import tempfile
 import time
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from bleepstore.runtime import server_directory
 from bleepstore.util import syscalls
 
 DIRECTORY_VARIABLE = "_BLEEPSTORE_METRICS_DIR"  # workers inherit it
 DIRECTORY_PREFIX = "bleepstore-metrics-"
 WORKERS_MAX = 1_024
 OWNER_BYTES = 48
-CREATE_ATTEMPTS_MAX = 3
 # The master imports this module as it starts, and the workers inherit these values.
 MASTER_STARTED_S, IMPORTED_BY_PID = time.time(), os.getpid()
 
@@ -112,56 +107,10 @@ def setup(*, is_on: bool) -> None:
     if not is_on:
         os.environ.pop(DIRECTORY_VARIABLE, None)
         return
-    if _is_created_by_us(directory()):
+    if (existing := directory()) and server_directory.is_created_by_us(existing):
         return  # a reload
     parent = syscalls.memory_directory()  # on a disk, the kernel would write the counters out every few seconds
-    remove_left_over(parent)
-    os.environ[DIRECTORY_VARIABLE] = _make_directory(parent)
-
-
-def _make_directory(parent: str) -> str:
-    for _ in range(CREATE_ATTEMPTS_MAX):
-        created = tempfile.mkdtemp(prefix=DIRECTORY_PREFIX, dir=parent)
-        # This descriptor is never closed, and workers inherit it. The lock thus shows that a server process is alive.
-        alive = os.open(_alive_path(created), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        if _lock(alive) and os.path.exists(_alive_path(created)):
-            os.write(alive, b"%d" % os.getpid())
-            return created
-        os.close(alive)  # another server that is starting mistook the directory for a leftover, and removes it
-    raise OSError(f"cannot create a directory for metrics in {parent}")
-
-
-def _is_created_by_us(metrics_dir: str | None) -> bool:
-    if not metrics_dir:
-        return False
-    try:
-        with open(_alive_path(metrics_dir), "rb") as file:
-            return file.read(20) == b"%d" % os.getpid()
-    except OSError:
-        return False
-
-
-def remove_left_over(parent: str) -> None:
-    for metrics_dir in _own_directories(parent):
-        with contextlib.suppress(OSError):
-            alive = os.open(_alive_path(metrics_dir), os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW)
-            if _lock(alive):
-                shutil.rmtree(metrics_dir, ignore_errors=True)
-            os.close(alive)
-
-
-def _own_directories(parent: str) -> Iterator[str]:
-    with os.scandir(parent) as entries:
-        for entry in entries:
-            if entry.name.startswith(DIRECTORY_PREFIX) and _is_own_directory(entry):
-                yield entry.path
-
-
-def _is_own_directory(entry: os.DirEntry[str]) -> bool:
-    try:
-        return entry.is_dir(follow_symlinks=False) and entry.stat(follow_symlinks=False).st_uid == os.getuid()
-    except FileNotFoundError:
-        return False  # another server has just removed it
+    os.environ[DIRECTORY_VARIABLE] = server_directory.create(parent, DIRECTORY_PREFIX)
 
 
 # -- In a worker -------------------------------------------------------------------------------------------------
@@ -176,7 +125,7 @@ def claim_index(metrics_dir: str) -> Iterator[str]:
     """
     for number in range(WORKERS_MAX):
         held = os.open(_lock_path(metrics_dir, number), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
-        if _lock(held):
+        if server_directory.try_lock(held):
             try:
                 yield os.path.join(metrics_dir, f"slot-{number}.cells")
             finally:
@@ -185,18 +134,6 @@ def claim_index(metrics_dir: str) -> Iterator[str]:
             return
         os.close(held)
     raise OSError(f"all {WORKERS_MAX} worker indexes for metrics are in use")
-
-
-def _lock(descriptor: int) -> bool:
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
-
-
-def _alive_path(metrics_dir: str) -> str:
-    return os.path.join(metrics_dir, "alive")
 
 
 def _lock_path(metrics_dir: str, number: int) -> str:

@@ -231,6 +231,11 @@ class RequestPayload:
     def is_abandoned(self) -> bool:
         return self._wire.is_abandoned
 
+    def hang_up(self) -> None:
+        """Break the connection, so that a write which waits for the client fails. Only the server's own reader can."""
+        if (hang_up := getattr(self._wire, "hang_up", None)) is not None:
+            hang_up()
+
     @property
     def is_whole(self) -> bool:
         return self.received_bytes == self._wire.length

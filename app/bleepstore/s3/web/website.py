@@ -47,7 +47,7 @@ from bleepstore.s3.slashes import stored_key
 from bleepstore.s3.views.objects.object import bp as object_blueprint
 from bleepstore.s3.web.cors_headers import CrossOriginRequest
 from bleepstore.s3.web.error_page import error_page
-from bleepstore.s3.wsgi_adapter import respond
+from bleepstore.s3.wsgi_adapter import incoming_of, respond
 
 if TYPE_CHECKING:
     from bleepstore.observe.metrics.requests import RequestCounts
@@ -133,6 +133,7 @@ class Websites:
         outcome = Outcome(new_request_id(), method, OPERATIONS.get(method, "Unknown"), bucket, remote_address=client)
         if self._reads_traces:
             outcome.traceparent = headers.get("traceparent") or ""
+        outcome.incoming = incoming_of(environ, reads_body=False)
         tracker = RequestTracker(outcome, self._counts, self._record)
         page = CrossOriginRequest(method, headers) if headers.get("origin") else None
         try:

@@ -59,6 +59,9 @@ class BodyReader:
     def is_abandoned(self) -> bool:
         return self._transport.has_hung_up()
 
+    def hang_up(self) -> None:
+        self._transport.hang_up()
+
     def receive(self, max_bytes: int) -> bytes:
         """Return up to `max_bytes` of the body, waiting for the network if necessary.
 

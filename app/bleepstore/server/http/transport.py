@@ -188,6 +188,11 @@ class Transport(Receiver):
                     return
                 left -= len(received)
 
+    def hang_up(self) -> None:
+        """Make the connection's current or next write fail. Any greenlet may call this."""
+        with contextlib.suppress(OSError):
+            self._sock.shutdown(socket.SHUT_RDWR)
+
     def close(self) -> None:
         self._queue = None
         with contextlib.suppress(OSError):

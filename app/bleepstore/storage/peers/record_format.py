@@ -14,7 +14,8 @@ from bleepstore import runtime
 
 ACCOUNTS: Final = 6  # a tenant's account number in a bucket policy does not mean root
 PACKS: Final = 7  # disks have packs, so their node cannot go back to an earlier release
-NEW: Final = (ACCOUNTS, PACKS)  # the formats that some release which may serve beside this one does not know
+LAST_USE: Final = 8  # the node records the uses of keys and roles, so the absence of a record means something
+NEW: Final = (ACCOUNTS, PACKS, LAST_USE)  # the formats that some release which may serve beside this one does not know
 NEWEST: Final = max(NEW)
 
 

@@ -12,6 +12,7 @@ import pytest
 from bleepstore.observe.metrics import mmap_values, worker_files
 from bleepstore.observe.metrics.mmap_values import MmapValues, read
 from bleepstore.observe.metrics.registry import Metrics
+from bleepstore.runtime import server_directory
 
 
 def test_a_successor_continues_from_its_predecessors_counts(tmp_path: Path) -> None:
@@ -96,7 +97,7 @@ def test_start_up_clean_up_tolerates_directories_that_disappear(tmp_path: Path) 
     other.start()
     try:
         for _ in range(3_000):
-            worker_files.remove_left_over(str(tmp_path))
+            server_directory.remove_left_over(str(tmp_path), worker_files.DIRECTORY_PREFIX)
     finally:
         is_over.set()
         other.join()
@@ -110,8 +111,8 @@ def test_a_directory_that_another_starting_server_removes_before_it_is_locked_is
 
     def lock_after_a_clean_up(descriptor: int, operation: int) -> None:
         monkeypatch.setattr(fcntl, "flock", flock)
-        worker_files.remove_left_over(str(tmp_path))
+        server_directory.remove_left_over(str(tmp_path), worker_files.DIRECTORY_PREFIX)
         flock(descriptor, operation)
 
     monkeypatch.setattr(fcntl, "flock", lock_after_a_clean_up)
-    assert os.path.isdir(worker_files._make_directory(str(tmp_path)))
+    assert os.path.isdir(server_directory.create(str(tmp_path), worker_files.DIRECTORY_PREFIX))

@@ -10,6 +10,7 @@ from urllib.parse import quote, urlencode, urlsplit
 from bleepstore.auth import post_policy
 from bleepstore.auth.public_secret import PublicSecret
 from bleepstore.auth.signature_parser import missing_field
+from bleepstore.core import last_use
 from bleepstore.core.objects import write as objects
 from bleepstore.domain.errors import InvalidArgument, S3NotImplemented
 from bleepstore.domain.names import check_key, shown
@@ -104,6 +105,7 @@ def _authenticate(request: S3Request, form: Form) -> Principal:
     if request.authenticate_form is None:
         raise InvalidArgument("This server does not accept signed forms.", ArgumentName="policy")
     principal = request.authenticate_form(fields)
+    last_use.note(request.store, principal.subject, "s3")
     request.store.features[PublicSecret].require_direct(principal, request.headers.values)
     lengths = post_policy.check(
         fields["policy"], {**fields, "bucket": request.bucket.name}, request.store.form_clock_s()
