@@ -22,8 +22,20 @@ from tests.support.waiting import PATIENCE_S, attempts, wait_until
 SCRAPE_EVERY = "2s"  # also the scrape timeout
 ASK_EVERY_S = 0.2
 JOB = "bleepstore"
+VARIABLES = {
+    "$__rate_interval": "20s", "$__interval": "5s", "$__range": "1m",
+    "$namespace": ".*", "$job": JOB, "$instance": ".*", "$bucket": ".*",
+}  # fmt: skip
 
 Labels = Mapping[str, str]
+
+
+def filled(expr: str, variables: Mapping[str, str] | None = None) -> str:
+    """Return a dashboard query with its variables substituted, as Grafana sends it."""
+    for name, value in (VARIABLES | dict(variables or {})).items():
+        expr = expr.replace(name, value)
+    assert "$" not in expr, expr
+    return expr
 
 
 class Prometheus:

@@ -22,6 +22,7 @@ Series = Mapping[str, str]  # values in promtool's notation, by metric without t
 Rule = dict[str, Any]
 
 REPEATED = re.compile(r"(-?[\d.]+)([+-][\d.]+)?x(\d+)")
+OUTAGE_ALERTS = ("BleepStoreDown", "BleepStoreHasNoServer", "BleepStoreLacksServers")  # see test_outages.py
 IDENTITY = ("namespace", "job", "instance")
 # A store, its namesake in another namespace, and another store in its own namespace.
 OURS, NAMESAKE, NEIGHBOUR = STORES = (("storage", "s3"), ("staging", "s3"), ("storage", "s3-bleepstore-b"))

@@ -15,6 +15,7 @@ from tests.system.prometheus.simulation import (
     NAMESAKE,
     NEIGHBOUR,
     OURS,
+    OUTAGE_ALERTS,
     Deployment,
     Labels,
     Rule,
@@ -24,7 +25,6 @@ from tests.system.prometheus.simulation import (
     simulate,
     store_of,
 )
-from tests.system.prometheus.test_outages import OUTAGE_ALERTS
 
 CASES = yaml.load((Path(__file__).parent / "alerts.yaml").read_text(), yaml.CSafeLoader)
 RECORDED = re.compile(r"bleepstore:[\w:]+")

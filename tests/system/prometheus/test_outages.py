@@ -12,6 +12,7 @@ from tests.system.prometheus.simulation import (
     NAMESAKE,
     NEIGHBOUR,
     OURS,
+    OUTAGE_ALERTS,
     Deployment,
     Labels,
     failing,
@@ -22,7 +23,7 @@ from tests.system.prometheus.simulation import (
     store_of,
 )
 
-DOWN, NO_SERVER, LACKS = OUTAGE_ALERTS = ("BleepStoreDown", "BleepStoreHasNoServer", "BleepStoreLacksServers")
+DOWN, NO_SERVER, LACKS = OUTAGE_ALERTS
 EARLY, LATE, ALWAYS, END = range(10), range(10, 31), range(31), 30
 STATIC = DEPLOYMENTS["file-static"]
 

@@ -11,6 +11,7 @@ import pytest
 import yaml
 
 from tests.system.prometheus.conftest import DASHBOARD
+from tests.system.prometheus.running import filled
 from tests.system.prometheus.simulation import (
     DEPLOYMENTS,
     NAMESAKE,
@@ -24,7 +25,6 @@ from tests.system.prometheus.simulation import (
     scraped,
     simulate,
 )
-from tests.system.prometheus.test_queries import filled
 
 CASES = yaml.safe_load((Path(__file__).parent / "panels.yaml").read_text())
 CONTENT = json.loads(DASHBOARD.read_text())

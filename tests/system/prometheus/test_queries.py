@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -12,22 +12,10 @@ import yaml
 
 from tests.support.waiting import attempts, eventually
 from tests.system.prometheus.conftest import DASHBOARD, RULES, Scene
-from tests.system.prometheus.running import JOB
+from tests.system.prometheus.running import filled
 
-VARIABLES = {
-    "$__rate_interval": "20s", "$__interval": "5s", "$__range": "1m",
-    "$namespace": ".*", "$job": JOB, "$instance": ".*", "$bucket": ".*",
-}  # fmt: skip
 COMPARISON = re.compile(r"\s*(==|>|<)\s*(\d[\d.* ]*|bleepstore:servers_wanted)$")
 PROGRESS = re.compile(r"(unless .*increase.*) > 0")
-
-
-def filled(expr: str, variables: Mapping[str, str] | None = None) -> str:
-    """Return a dashboard query with its variables substituted, as Grafana sends it."""
-    for name, value in (VARIABLES | dict(variables or {})).items():
-        expr = expr.replace(name, value)
-    assert "$" not in expr, expr
-    return expr
 
 
 def dashboard() -> dict[str, Any]:
