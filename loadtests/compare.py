@@ -5,6 +5,7 @@
     python -m loadtests.compare --setup plain [--cases 'GET-1KiB-*,PUT-1KiB-16' | --all]
     python -m loadtests.compare --quick --setup tls --peers= --checkout ../before --cases GET-8MiB-4-sdk
     python -m loadtests.compare --peer other=http://127.0.0.1:9000,ACCESS,SECRET,PID
+    python -m loadtests.compare --find          # instead of requests: `du` and `query`, beside `mc` on MinIO
     python -m loadtests.compare --report bench-results/compare-….json
 
 Prints a table, writes every round as JSON, and writes the plots as PNG and HTML. loadtests/README.md explains the
@@ -23,6 +24,7 @@ from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
+from loadtests.features import find
 from loadtests.support import (
     by_name,
     cases,
@@ -43,6 +45,7 @@ from loadtests.support.peers import FLOOR, OURS, PeerFailed, Server
 from loadtests.support.results import OTHERS_SHARE_MAX, Comparison, ServerFacts
 from loadtests.support.setups import PLAIN, Setup
 from loadtests.support.stage import Stage
+from loadtests.support.targets import print_all
 from loadtests.support.turns import CLIENT_PROCESSES, Turns, pss_mb
 from tests import ROOT
 from tests.support.servers import ServerDied
@@ -57,6 +60,10 @@ NOT_REPEATED_WITH_SSE = (cases.Kind.COLD, *cases.HANDSHAKE_KINDS, *cases.RESUMED
 def main(arguments: Sequence[str] | None = None) -> int:
     options = _parse(arguments)
     try:
+        if options.find:
+            interrupts.end_in_order()
+            options.data_dir.mkdir(parents=True, exist_ok=True)
+            return print_all(find.compare(options.data_dir, options.find))
         comparisons = {path: results.read(path) for path in options.report} or _compare(options)
         for path, comparison in comparisons.items():
             comparison.base = options.base or comparison.base
@@ -223,6 +230,14 @@ def _say(text: str) -> None:
 def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(
         prog="python -m loadtests.compare", description="Compare BleepStore with its peers."
+    )
+    parser.add_argument(
+        "--find",
+        type=int,
+        nargs="?",
+        const=find.OBJECTS,
+        metavar="OBJECTS",
+        help="instead of the cases, compare `du` and `query` with `mc du` and `mc find --tags` on MinIO",
     )
     parser.add_argument(
         "--setup",

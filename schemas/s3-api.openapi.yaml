@@ -58,6 +58,7 @@ tags:
   - {name: Encryption}
   - {name: Annotations}
   - {name: Archives}
+  - {name: Sizes and queries}
   - {name: CORS}
   - {name: Websites}
   - {name: Access logs}
@@ -1406,6 +1407,93 @@ paths:
         '404': {$ref: '#/components/responses/NotFound'}
         default: {$ref: '#/components/responses/Error'}
       x-errors: [BadDigest, IncompleteBody, InvalidDigest, KeyTooLongError, MaxMessageLengthExceeded, NoSuchBucket, NoSuchKey, XAmzContentSHA256Mismatch]
+
+  /{bucket}?bleepstore-usage:
+    parameters:
+      - {$ref: '#/components/parameters/Bucket'}
+      - {$ref: '#/components/parameters/ExpectedBucketOwner'}
+    get:
+      operationId: GetFolderSizes
+      tags: [Sizes and queries]
+      summary: GetFolderSizes
+      x-iam-action: s3:ListBucket
+      description: >-
+        Add up the next objects, old versions and unfinished uploads by folder. Each counts in one folder of one page,
+        so the client adds the pages and the subfolders. This is a BleepStore extension.
+      security: [{signature: []}, {presigned: []}, {}]
+      parameters:
+        - {$ref: '#/components/parameters/Prefix'}
+        - {$ref: '#/components/parameters/NextToken'}
+        - name: depth
+          in: query
+          description: How many levels of folders below the prefix to tell apart.
+          schema: {type: integer, minimum: 0, maximum: 100, default: 1}
+      responses:
+        '200':
+          description: One page of sums. A number is null if the caller may not know it.
+          headers:
+            x-bleepstore-next-token: {$ref: '#/components/headers/NextToken'}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [folders]
+                properties:
+                  folders:
+                    type: array
+                    items:
+                      type: object
+                      required: [folder, objects, size_bytes, old_versions, old_bytes, delete_markers, uploads, upload_bytes]
+                      properties:
+                        folder: {type: string}
+                        objects: {type: integer}
+                        size_bytes: {type: integer}
+                        old_versions: {type: [integer, 'null']}
+                        old_bytes: {type: [integer, 'null']}
+                        delete_markers: {type: [integer, 'null']}
+                        uploads: {type: [integer, 'null']}
+                        upload_bytes: {type: [integer, 'null']}
+        '404': {$ref: '#/components/responses/NotFound'}
+        default: {$ref: '#/components/responses/Error'}
+      x-errors: [NoSuchBucket]
+
+  /{bucket}?bleepstore-rows:
+    parameters:
+      - {$ref: '#/components/parameters/Bucket'}
+      - {$ref: '#/components/parameters/ExpectedBucketOwner'}
+    get:
+      operationId: ListRows
+      tags: [Sizes and queries]
+      summary: ListRows
+      x-iam-action: s3:ListBucketVersions
+      description: >-
+        List objects with their metadata, tags and locks, as JSON Lines. Without with-versions, the action is
+        s3:ListBucket. Columns that a listing lacks need permissions on each object. This is a BleepStore extension.
+      security: [{signature: []}, {presigned: []}, {}]
+      parameters:
+        - {$ref: '#/components/parameters/Prefix'}
+        - {$ref: '#/components/parameters/NextToken'}
+        - {$ref: '#/components/parameters/Unreadable'}
+        - name: columns
+          in: query
+          description: The names of the wanted columns, separated by commas. The default is all of them.
+          schema: {type: string}
+        - name: with-versions
+          in: query
+          description: If present, with any value, old versions and delete markers are listed too.
+          schema: {type: string}
+      responses:
+        '200':
+          description: One page of rows, each a JSON object on a line of its own.
+          headers:
+            x-bleepstore-next-token: {$ref: '#/components/headers/NextToken'}
+            x-bleepstore-skipped:
+              description: The number of unreadable rows that this page leaves out.
+              schema: {type: string}
+          content: {application/x-ndjson: {schema: {type: string}}}
+        '404': {$ref: '#/components/responses/NotFound'}
+        default: {$ref: '#/components/responses/Error'}
+      x-errors: [NoSuchBucket]
 
   /{bucket}?cors:
     parameters:
@@ -2792,6 +2880,11 @@ components:
       in: query
       description: AWS supports only the value 2.
       schema: {type: string}
+    NextToken:
+      name: continuation-token
+      in: query
+      description: The header x-bleepstore-next-token of the previous page.
+      schema: {type: string}
     ArchiveKind:
       name: bleepstore-archive
       in: query
@@ -3213,6 +3306,9 @@ components:
       schema: {type: integer, minimum: 0, default: 0}
 
   headers:
+    NextToken:
+      description: The continuation-token for the next page. The last page has none.
+      schema: {type: string}
     ReplicationStatus:
       description: The version's status on the sending side, or REPLICA on the receiving side.
       schema: {type: string, enum: [PENDING, COMPLETED, FAILED, REPLICA]}

@@ -31,6 +31,8 @@ GUIDES = {
     "serve": "operate/operation.md",
     "server": "start/minio.md",
     "config": "operate/configuration.md",
+    "du": "tasks/find.md",
+    "query": "tasks/find.md",
     "lifecycle": "tasks/lifecycle.md",
     "move-bucket": "operate/storage.md",
     "backup": "tasks/backups.md",

@@ -13,7 +13,8 @@ from loadtests.support.cases import KIB, MIB
 MINIO_LACKS = (
     "*Abac", "*AnalyticsConfiguration", "*Annotation", "*Cors", "*DefaultStorageClass", "*IntelligentTiering*",
     "*InventoryConfiguration", "*BucketMetadata*", "*MetricsConfiguration", "*OwnershipControls", "*PublicAccessBlock",
-    "*Website", "Download*Objects", "GetObjectTorrent", "MinioInfoAccessKey", "PutBucketAccelerateConfiguration",
+    "*Website", "Download*Objects", "GetFolderSizes", "ListRows",
+    "GetObjectTorrent", "MinioInfoAccessKey", "PutBucketAccelerateConfiguration",
     "PutBucketLogging", "PutBucketRequestPayment", "RenameObject", "UpdateObjectEncryption",
 )  # fmt: skip
 NOT_TIMED = {

@@ -19,7 +19,13 @@ from bleepstore.domain.quotas import ROOT_ID
 from bleepstore.domain.renames import Rename
 from bleepstore.domain.types import Condition, Content, ListQuery, NewVersion, Page, Published, Version, VersionQuery
 from bleepstore.metadata.engines.memory import MemoryKeyspace, MemoryStore
-from bleepstore.metadata.kv import annotations as keyed_annotations, layout, rename as renaming, shared_blobs
+from bleepstore.metadata.kv import (
+    annotations as keyed_annotations,
+    layout,
+    listing as keyed_listing,
+    rename as renaming,
+    shared_blobs,
+)
 from bleepstore.metadata.kv.annotations import KeyedAnnotations
 from bleepstore.metadata.kv.append import Appends
 from bleepstore.metadata.kv.base import KeyValueBase
@@ -203,6 +209,10 @@ def guesses_that_a_full_page_is_truncated(patch: Patch) -> None:
     patch.setattr(Listings, "list_current", guessing)
 
 
+def sums_delete_markers_as_versions(patch: Patch) -> None:
+    patch.setattr(keyed_listing, "is_marker", lambda value: False)
+
+
 def lists_a_common_prefix_twice(patch: Patch) -> None:
     patch.setattr(PageReader, "_first", lambda self, start: start)
 
@@ -346,6 +356,7 @@ def keeps_annotations_of_deleted_versions(patch: Patch) -> None:
 
 
 MUTANTS: dict[Seed, Finder] = {
+    sums_delete_markers_as_versions: Finder("test_sums_by_folder_equal_a_listing_of_versions"),
     forgets_conditions: Finder("test_if_match_refuses_another_etag"),
     checks_conditions_before_the_commit: Finder("test_writers_who_all_replace_the_same_etag_have_one_winner"),
     commits_without_its_checks: Finder("test_one_of_many_writers_wins"),

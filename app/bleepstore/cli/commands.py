@@ -28,6 +28,8 @@ SUMMARIES: Final = {
     "cluster": "Inspect and change a cluster. Run on a node.",
     "move-bucket": "Move a bucket's data to another backend while the bucket is in use.",
     "mv": "Rename all objects under a prefix while the bucket is in use. No data is copied.",
+    "du": "Show the size of each folder, with old versions and unfinished uploads apart.",
+    "query": "Run SQL on the keys, sizes, tags and metadata of objects.",
     "lifecycle": "Inspect lifecycle rules.",
     "clock": "Compare the store's date, which governs object locks and expiry, with the wall clocks.",
     "backup": "Back up all data to a directory or an S3 bucket while the server runs.",

@@ -27,7 +27,13 @@ def shell_word(text: str) -> str:
 
 def printable_json(value: object, indent: int | None = None) -> str:
     """Return JSON in which the letters of all scripts stay readable. `json` alone would leave DEL and C1 controls."""
-    text = json.dumps(value, indent=indent, ensure_ascii=False)
+    return printable_json_text(json.dumps(value, indent=indent, ensure_ascii=False))
+
+
+def printable_json_text(text: str) -> str:
+    """Escape the unprintable characters in the strings of a JSON text."""
+    if text.isprintable():
+        return text
     return text.translate({ord(each): json.dumps(each)[1:-1] for each in set(text) - {"\n"} if not each.isprintable()})
 
 

@@ -8,6 +8,7 @@ these values cannot tell a withheld tag from a missing one, so it can ask for th
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Final, cast
 from urllib.parse import quote, urlencode
@@ -55,6 +56,32 @@ def describe[Entry: Listed](request: S3Request, page: Page[Entry]) -> tuple[Page
     return page, rendered
 
 
+def reader_check(request: S3Request, *, lists_versions: bool) -> Callable[[str, Version], bool]:
+    """Return a function that tells whether the caller could read a version with a request of its own.
+
+    That request is for the given action. It names the key or, if the caller lists versions, the version's id.
+    """
+    if not request.enforces_access:
+        return lambda _action, _version: True
+    principal, bucket, context = request.principal, request.bucket, PolicyContext(request)
+    by_key = access.ContextOverride(context, {"s3:versionid": None})
+
+    def may(action: str, version: Version) -> bool:
+        if version.is_current and access.permits(principal, action, bucket, version, version.key, by_key):
+            return True
+        if not lists_versions:
+            return False
+        by_id = access.ContextOverride(context, {"s3:versionid": (version.version_id,)})
+        return access.permits(principal, _VERSION_ACTIONS.get(action, action), bucket, version, version.key, by_id)
+
+    return may
+
+
+def action_for(action: str, version: Version) -> str:
+    """Return the action to name in an error, if the caller may not perform `action` on a listed version."""
+    return action if version.is_current else _VERSION_ACTIONS.get(action, action)
+
+
 def _elements(request: S3Request, version: Version) -> str:
     if version.is_delete_marker or not _shows(request, "s3:GetObject", version):
         return ""
@@ -71,22 +98,12 @@ def _shows(request: S3Request, action: str, version: Version) -> bool:
         return True
     if DENIED_METADATA not in request.headers:
         return False
-    needed = action if version.is_current else _VERSION_ACTIONS[action]
+    needed = action_for(action, version)
     raise AccessDenied(f"A complete listing with metadata=true needs {needed} for its objects.", Key=version.key)
 
 
 def _may(request: S3Request, action: str, version: Version) -> bool:
-    """Return whether the caller could read a version with a request of its own, by key or by version id."""
-
-    def permits(action: str, version_id: tuple[str] | None) -> bool:
-        context = access.ContextOverride(PolicyContext(request), {"s3:versionid": version_id})
-        return access.permits(request.principal, action, request.bucket, version, version.key, context)
-
-    if not request.enforces_access or (version.is_current and permits(action, None)):
-        return True
-    return request.rule.subresource == "versions" and permits(
-        _VERSION_ACTIONS.get(action, action), (version.version_id,)
-    )
+    return reader_check(request, lists_versions=request.rule.subresource == "versions")(action, version)
 
 
 def _fields(request: S3Request, version: Version) -> list[tuple[str, str]]:

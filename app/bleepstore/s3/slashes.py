@@ -23,7 +23,7 @@ from bleepstore.s3.request import Headers, Query, S3Request
 from bleepstore.s3.routing.router import REPLICATION_REQUEST
 from bleepstore.s3.routing.rule import Needs
 
-_LISTINGS: Final = frozenset({"ListObjects", "ListObjectsV2", "ListObjectVersions"})
+_LISTINGS: Final = frozenset({"ListObjects", "ListObjectsV2", "ListObjectVersions", "GetFolderSizes", "ListRows"})
 _SLASH_RUN: Final = "(?:/|%2[fF]){2,}"  # in x-amz-copy-source, where any slash may be encoded
 
 

@@ -6,4 +6,6 @@ with them. The subpackages run in those processes, and need the extra "select":
 * `sql/` parses a statement and builds a new one for DuckDB.
 * `formats/` divides an object into batches of records.
 * `engine/` runs the statement on each batch, and combines the results.
+
+`metadata_query` needs the same extra, but belongs to the command `bleepstore query`. No server runs it.
 """

@@ -83,6 +83,7 @@ PAGES = {
         lambda tab: tab.press("Select drafts", "checkbox"),
         lambda tab: tab.submit("Rename", {"New name": "manual"}, "Rename", "already exists"),
     ),
+    "sizes": (f"{FOLDER}&sizes=1&sort=-size",),
     "deleted": (f"{FOLDER}&deleted=1", lambda tab: tab.press("Select drafts", "checkbox")),
     "undelete": (f"{FOLDER}&deleted=1", lambda tab: tab.press("Undelete drafts"), lambda tab: tab.see("This affects")),
     "public-object": (at("website", "/object", key="index.html"),),

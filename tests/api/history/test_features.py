@@ -292,7 +292,15 @@ def test_nothing_changes_an_unfinished_fork_or_takes_it_for_whole(scene):
         assert why in error_of(scene.s3.copy_object, Bucket=scene.bucket, Key="x", CopySource=f"{fork}/b")
         for action, fields in (("thaw", None), ("fork", {"target": "second"})):
             assert why in scene.root.admin("POST", f"buckets/{fork}/{action}", fields).json["message"]
-        for rest in ("/b", "", "?list-type=2", "?versions", "?bleepstore-archive=tar"):
+        for rest in (
+            "/b",
+            "",
+            "?list-type=2",
+            "?versions",
+            "?bleepstore-archive=tar",
+            "?bleepstore-usage",
+            "?bleepstore-rows",
+        ):
             assert scene.root.s3("GET", f"/{fork}{rest}").status == 503
     assert not scene.error(job)
     assert (scene.contents(), scene.contents(fork)) == (NEW, OLD)

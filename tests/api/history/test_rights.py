@@ -215,6 +215,7 @@ def assert_private(scene, creator, readers, strangers):
         copying = replace(each, headers=(*each.headers, ("x-amz-copy-source", f"{fork}/secret")))
         answers = [
             *(each.s3("GET", fork + rest) for rest in ("/secret", "", "?versions", "?bleepstore-archive=tar")),
+            *(each.s3("GET", fork + rest) for rest in ("?bleepstore-usage", "?bleepstore-rows&columns=key")),
             each.s3("DELETE", f"{fork}?policy"),
             each.s3("PUT", f"{fork}?policy", policy),
             copying.s3("PUT", f"{own}/copy"),

@@ -64,6 +64,16 @@ def pages(site, operation, **parameters):
     return [sorted(each[name] for part, name in parts.items() for each in page.get(part, ())) for page in found]
 
 
+def test_du_and_query_leave_out_the_copies_of_excluded_names(site, root):
+    copy_all(site)
+    configure(site, root, exclude=PATTERNS)
+    folders = json.loads(command(site.server, "du", "share", "--json")[0])
+    assert [(each["folder"], each["objects"], each["size_bytes"]) for each in folders] == [("", 3, 3), ("docs/", 1, 1)]
+    for flags in ((), ("--versions",)):
+        printed, _ = command(site.server, "query", "SELECT key FROM 's3://share'", *flags)
+        assert printed.split() == ["key", *sorted(SHOWN)]
+
+
 @pytest.mark.parametrize("site", [None, "postgres"], indirect=True)
 def test_copies_of_excluded_names_are_hidden_and_kept(site, root):
     copy_all(site)

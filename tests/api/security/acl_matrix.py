@@ -49,7 +49,7 @@ BUCKET_PERMISSION = {
     **dict.fromkeys(
         ("HeadBucket", "ListObjects", "ListObjectsV2", "ListObjectVersions", "ListMultipartUploads"), "READ"
     ),
-    **dict.fromkeys(("DownloadObjects", "DownloadListedObjects"), "READ"),
+    **dict.fromkeys(("DownloadObjects", "DownloadListedObjects", "GetFolderSizes", "ListRows"), "READ"),
     **dict.fromkeys(
         ("PutObject", "DeleteObject", "DeleteObjects", "CreateMultipartUpload", "PostObject", "RenameObject"),
         "WRITE",

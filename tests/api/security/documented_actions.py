@@ -17,6 +17,8 @@ ON_ACCOUNT = {
 ON_BUCKET = {
     "ListenBucketNotification": "ListenBucketNotification",  # an extension of MinIO's, like ListenNotification
     "DownloadObjects": "ListBucket",  # a BleepStore extension, like DownloadListedObjects
+    "GetFolderSizes": "ListBucket",  # a BleepStore extension, like ListRows
+    "ListRows": "ListBucket",
     "CreateBucketMetadataConfiguration": "CreateBucketMetadataTableConfiguration",
     "CreateBucketMetadataTableConfiguration": "CreateBucketMetadataTableConfiguration",
     "DeleteBucket": "DeleteBucket",

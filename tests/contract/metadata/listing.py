@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
@@ -21,6 +22,7 @@ from bleepstore.domain.types import (
     Versioning,
     VersionQuery,
 )
+from bleepstore.metadata.features.sums import FolderSum
 from tests.contract.metadata.base import Contract
 from tests.contract.metadata.oracle import FIRST, Item, expected, items_of, walk
 from tests.contract.metadata.scene import Scene, inline
@@ -140,7 +142,74 @@ def questions(draw: st.DrawFn, keys: list[str]) -> tuple[str, str, str]:
     return prefix, delimiter, after
 
 
+# Objects lie before, between and after subfolders. "0" and "." are the neighbours of "/".
+SUMMED_KEYS = (
+    "/", "//x", "a", "a.", "a/", "a//", "a//b", "a/b", "a/b/c/d", "a/c", "a/d/e", "a/z", "a0", "a0/x", 'q","n":7,"x":true/k',
+    "x'ab'", "x'ab'/k", "z", "\x00/\x00/k", "\x00/k", "é/\U0001f600/k", "é/\uffff", "\U0010ffff/k",
+)  # fmt: skip
+
+
+def summed(
+    read: Callable[..., Page[FolderSum]], query: ListQuery | VersionQuery, depth: int
+) -> Counter[tuple[str, str]]:
+    """Add up all pages, by folder and by field."""
+    found: Counter[tuple[str, str]] = Counter()
+    for _ in range(10_000):
+        page = read(query, depth)
+        assert sum(each.rows + each.markers for each in page.entries) <= query.limit
+        for each in page.entries:
+            found.update({(each.folder, name): getattr(each, name) for name in FolderSum._fields[1:]})
+        if not page.is_truncated:
+            return +found
+        query = dataclasses.replace(query, after=page.last)
+        if isinstance(query, VersionQuery):
+            query = dataclasses.replace(query, after_version_id=page.last_id)
+    pytest.fail("the pages never end")
+
+
+def naive_sums(rows: list[Version], prefix: str, depth: int) -> Counter[tuple[str, str]]:
+    found: Counter[tuple[str, str]] = Counter()
+    for row in rows:
+        if row.key.startswith(prefix):
+            folder = prefix + "".join(f"{name}/" for name in row.key[len(prefix) :].split("/")[:-1][:depth])
+            found[folder, "markers" if row.is_delete_marker else "rows"] += 1
+            found[folder, "size_bytes"] += row.size_bytes
+    return +found
+
+
 class ListingContract(Contract):
+    @pytest.mark.parametrize("limit", [1, 100_000])
+    def test_sums_by_folder_equal_a_listing_of_versions(self, scene: Scene, limit: int) -> None:
+        store, neighbours = scene.store, [scene.bucket(Versioning.ENABLED) for _ in range(3)]
+        bucket = neighbours.pop(1)
+        for each in neighbours * 2:
+            scene.put(each, "a/b")
+        for number, key in enumerate(SUMMED_KEYS):
+            for again in range(1 + number % 3):
+                scene.put(bucket, key, inline(bytes(number * 3 + again)))
+            if number % 4 == 3:
+                scene.delete(bucket, key)
+            if number % 8 == 7:
+                scene.put(bucket, key)
+        rows = list(store.list_versions(VersionQuery(bucket)).entries)
+        current = [row for row in rows if row.is_current and not row.is_delete_marker]
+        old = [row for row in rows if row not in current]
+        questions = [("", 0), ("", 1), ("", 2), ("a", 1), ("a/", 100), ("\x00", 2), ("é/", 1), ("x'ab'", 1), ("no", 1)]
+        for prefix, depth in questions[2:5] if limit == 1 else questions:
+            found = summed(store.sum_objects, ListQuery(bucket, prefix, limit=limit), depth)
+            assert found == naive_sums(current, prefix, depth), (prefix, depth)
+            found = summed(store.sum_old_versions, VersionQuery(bucket, prefix, limit=limit), depth)
+            assert found == naive_sums(old, prefix, depth), (prefix, depth)
+
+    def test_sums_stay_below_their_prefix_wherever_they_resume(self, scene: Scene) -> None:
+        bucket = scene.bucket(Versioning.ENABLED)
+        ids = {key: [scene.put(bucket, key).version_id for _ in range(3)][-1] for key in ("a", "b/k", "c")}
+        for after, rows in (("a", 1), ("c", 0)):
+            found = summed(scene.store.sum_objects, ListQuery(bucket, "b/", after=after), 1)
+            assert found == +Counter({("b/", "rows"): rows, ("b/", "size_bytes"): 10 * rows})
+            found = summed(scene.store.sum_old_versions, VersionQuery(bucket, "b/", "", after, ids[after]), 1)
+            assert found == +Counter({("b/", "rows"): 2 * rows, ("b/", "size_bytes"): 20 * rows})
+
     def test_listings_equal_the_oracle_for_every_page_size(self, scene: Scene) -> None:
         """R-25: random queries list current objects and versions after a random sequence of changes."""
         tried(scene, lambda data: self._listings_equal_the_oracle(scene, data))

@@ -198,6 +198,8 @@ def scenario(world: World) -> None:
     of_replication(world)
     of_notifications(world)
     of_annotations(world)
+    ask("GET", "/box?bleepstore-usage")
+    ask("GET", "/box?bleepstore-rows")
     ask("GET", "/box?bleepstore-archive=zip&prefix=no")
     ask("POST", "/box?bleepstore-archive=tar", b'["copy"]')
     ask("POST", "/box?bleepstore-archive=tar", b'["absent"]')

@@ -11,7 +11,7 @@ from bleepstore.console import forms, gateway
 from bleepstore.console.access import anonymous
 from bleepstore.console.context import may
 from bleepstore.console.errors import Failure, attempt
-from bleepstore.console.objects import listing, names, reach, sorting
+from bleepstore.console.objects import listing, names, reach, sizes, sorting
 from bleepstore.console.pages import done, render
 from bleepstore.domain.names import as_folder
 from bleepstore.domain.types import ListQuery, VersionQuery
@@ -24,15 +24,23 @@ def folder(bucket: str) -> str | Response:
     prefix = as_folder(forms.exact("prefix"))
     after, shows_deleted = forms.exact("after"), bool(forms.text("deleted"))
     can, order = reach.in_folder(bucket, prefix), sorting.Order.requested()
+    found = attempt(sizes.below, bucket, prefix) if forms.text("sizes") else {}
+    sums = {} if isinstance(found, Failure) else found
+    warning = f"The folders' sizes cannot be shown. {found.message}" if isinstance(found, Failure) else ""
     url = partial(
-        flask.url_for, "browse.folder", bucket=bucket, prefix=prefix or None, deleted=1 if shows_deleted else None
+        flask.url_for,
+        "browse.folder",
+        bucket=bucket,
+        prefix=prefix or None,
+        deleted=1 if shows_deleted else None,
+        sizes=1 if sums else None,
     )
     query = (
         VersionQuery(bucket, prefix, "/", after, limit=listing.PAGE_ROWS)
         if shows_deleted
         else ListQuery(bucket, prefix, "/", after, listing.PAGE_ROWS, with_owners=False)
     )
-    read = listing.folder_rows if order is None else partial(sorting.sorted_rows, order=order)
+    read = listing.folder_rows if order is None else partial(sorting.sorted_rows, order=order, sizes=sums)
     page = attempt(lambda: listing.run(query, read))
     if page is None:
         return flask.redirect(url(unsorted=1))
@@ -54,7 +62,8 @@ def folder(bucket: str) -> str | Response:
         shows_deleted=shows_deleted,
         order=order,
         folder_url=url,
-        warning=sorting.TOO_LONG if forms.text("unsorted") else "",
+        sizes=sums,
+        warning=sorting.TOO_LONG if forms.text("unsorted") else warning,
     )
 
 

@@ -17,9 +17,10 @@ from bleepstore.console import forms
 from bleepstore.console.errors import Failure
 from bleepstore.console.objects import listing
 from bleepstore.console.objects.listing import Query, Row, Rows
+from bleepstore.console.objects.sizes import Sizes
 from bleepstore.console.pacing import give_way
 from bleepstore.core.store import Store
-from bleepstore.domain.types import Bucket, Listed
+from bleepstore.domain.types import Bucket
 from bleepstore.runtime import paced
 
 ENTRIES_MAX: Final = 100_000
@@ -47,8 +48,10 @@ class Order(NamedTuple):
             raise Failure("A folder can be sorted by name, size or modified.")
         return cls(text.removeprefix("-"), text.startswith("-")) if text else None
 
-    def number(self, entry: Listed | None) -> int:
-        return -1 if entry is None or self.column == "name" else int(_NUMBERS[self.column](entry))
+    def number(self, row: Row, sizes: Sizes) -> int:
+        if self.column == "size" and row.entry is None and sizes:
+            return (sizes[row.key]["size_bytes"] or 0) if row.key in sizes else 0
+        return -1 if row.entry is None or self.column == "name" else int(_NUMBERS[self.column](row.entry))
 
     def rank(self, number: int, key: str) -> tuple[int, str, str]:
         """Names ignore case, and "9" precedes "10". The key breaks ties, so that no page repeats or skips a row."""
@@ -61,9 +64,9 @@ class _TooLong(Exception):
     """The folder was not read to its end, so the rows found so far are useless."""
 
 
-def sorted_rows(store: Store, bucket: Bucket, query: Query, order: Order) -> Rows | None:
+def sorted_rows(store: Store, bucket: Bucket, query: Query, order: Order, sizes: Sizes) -> Rows | None:
     """Return the rows after the position `query.after`, or None if the folder is too long to sort."""
-    ranked = ((order.rank(order.number(row.entry), row.key), row) for row in _all_rows(store, bucket, query))
+    ranked = ((order.rank(order.number(row, sizes), row.key), row) for row in _all_rows(store, bucket, query))
     if position := _POSITION.fullmatch(query.after):
         last = order.rank(int(position[1]), position[2])
         ranked = ((rank, row) for rank, row in ranked if (rank < last if order.is_descending else rank > last))
@@ -72,7 +75,7 @@ def sorted_rows(store: Store, bucket: Bucket, query: Query, order: Order) -> Row
     except _TooLong:
         return None
     rows = [row for _, row in found[: query.limit]]
-    return Rows(rows, f"{order.number(rows[-1].entry)}:{rows[-1].key}" if len(found) > len(rows) else None)
+    return Rows(rows, f"{order.number(rows[-1], sizes)}:{rows[-1].key}" if len(found) > len(rows) else None)
 
 
 def _all_rows(store: Store, bucket: Bucket, query: Query) -> Iterator[Row]:

@@ -66,11 +66,12 @@ def columns_of(store: Store, bucket: Bucket, configuration: Configuration) -> li
     """Return an inventory's columns, in AWS's order."""
     names = ["Bucket", "Key", *(_VERSION_FIELDS if configuration.has_all_versions else ())]
     names += [name for name in OPTIONAL_FIELDS if name in configuration.fields]
-    known = _readers(store, bucket)
+    known = readers(store, bucket)
     return [Column(name, *known[name]) for name in names]
 
 
-def _readers(store: Store, bucket: Bucket) -> dict[str, tuple[Type, Callable[[Version], Any]]]:
+def readers(store: Store, bucket: Bucket) -> dict[str, tuple[Type, Callable[[Version], Any]]]:
+    """Return the type and the `read` function of every column, by name."""
     unencrypted = "SSE-S3" if store.encrypted_at_rest else "NOT-SSE"
     has_acls, has_rules, pace = not is_enforced(bucket), LIFECYCLE_DOCUMENT in bucket.documents, runtime.Yielder()
 

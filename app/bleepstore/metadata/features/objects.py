@@ -5,6 +5,7 @@ from __future__ import annotations
 import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from typing import Final, Literal, overload
 
@@ -25,6 +26,8 @@ from bleepstore.domain.types import (
     VersionChange,
     VersionQuery,
 )
+from bleepstore.metadata.features import sums
+from bleepstore.metadata.features.sums import LISTED_ROWS_MAX, FolderSum
 
 LOOK_UPS_MAX: Final = 32  # keys per call of `look_up_many`; their inline bytes are at most 4 MiB
 
@@ -199,6 +202,22 @@ class ObjectMethods(ABC):
 
         Raises: NoSuchBucket.
         """
+
+    def sum_objects(self, query: ListQuery, depth: int) -> Page[FolderSum]:
+        """Add up the next current objects by folder, as `sums.add_up` does. The query has no delimiter.
+
+        A page covers at most `query.limit` objects, and is continued like a listing. It may name a folder more than
+        once, and the last page may be empty. An engine can override this to save the cost of a listing.
+
+        Raises: NoSuchBucket.
+        """
+        page = self.list_current(replace(query, limit=min(query.limit, LISTED_ROWS_MAX)), brief=True)
+        return sums.of_objects(page, query.prefix, depth)
+
+    def sum_old_versions(self, query: VersionQuery, depth: int) -> Page[FolderSum]:
+        """Like `sum_objects`, for noncurrent versions and all delete markers. Any page may be empty."""
+        page = self.list_versions(replace(query, limit=min(query.limit, LISTED_ROWS_MAX)), brief=True)
+        return sums.of_old_versions(page, query.prefix, depth)
 
 
 def _outcomes[T](writes: Sequence[Callable[[], T]], concurrent_max: int) -> list[T | S3Error]:

@@ -5,7 +5,7 @@ A listing reads keys in order and groups them by delimiter. It skips each common
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from bleepstore.domain.names import creation_of_upload, has_version_time
@@ -19,10 +19,11 @@ from bleepstore.domain.types import (
     Version,
     VersionQuery,
 )
+from bleepstore.metadata.features.sums import LISTED_ROWS_MAX, FolderSum, add_up
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.base import KeyValueBase
-from bleepstore.metadata.kv.keyspace import Keyspace
-from bleepstore.metadata.kv.rows import UploadRow, load, load_listed, load_upload, load_version
+from bleepstore.metadata.kv.keyspace import Entry, Keyspace
+from bleepstore.metadata.kv.rows import UploadRow, is_marker, load, load_listed, load_upload, load_version, size_in
 
 # The number of rows in the first read of a listing with a delimiter. It doubles with each read until a common prefix is
 # found.
@@ -45,17 +46,8 @@ class Listings(KeyValueBase):
         return walk.page(self._start(layout.CURRENT, query.after), load_row)
 
     def list_versions(self, query: VersionQuery, *, brief: bool = False) -> Page[Any]:
-        bucket = self._read_bucket(query.bucket)
-        scope, start = layout.bucket_scope(bucket.id), self._start(layout.VERSION, query.after)
-        previous = b""
-        if query.after and query.after_version_id is not None:
-            rows_of_key = layout.VERSION + layout.ended(query.after)
-            sequence = self._resume_sequence(scope, query.after, query.after_version_id)
-            if sequence is None:
-                start = rows_of_key
-            else:
-                previous = rows_of_key
-                start = rows_of_key + layout.newest_first(sequence) + b"\x00"
+        scope = layout.bucket_scope(self._read_bucket(query.bucket).id)
+        start, previous = self._start_of_versions(scope, query)
 
         def load_row(key: bytes, value: bytes) -> tuple[Any, str]:
             # The first row of an object key is its current version, unless the page starts in the middle of that key.
@@ -69,6 +61,45 @@ class Listings(KeyValueBase):
             return version, version.version_id
 
         return PageReader(self._keyspace, scope, layout.VERSION, query).page(start, load_row)
+
+    def sum_objects(self, query: ListQuery, depth: int) -> Page[FolderSum]:
+        scope = layout.bucket_scope(self._read_bucket(query.bucket).id)
+        rows, is_full = self._rows_to_sum(scope, layout.CURRENT, self._start(layout.CURRENT, query.after), query)
+        sizes = [(layout.split_text(key[1:])[0], size_in(entry.value), False) for key, entry in rows]
+        return Page(add_up(query.prefix, depth, sizes), (), is_full, sizes[-1][0] if sizes else "")
+
+    def sum_old_versions(self, query: VersionQuery, depth: int) -> Page[FolderSum]:
+        scope = layout.bucket_scope(self._read_bucket(query.bucket).id)
+        start, previous = self._start_of_versions(scope, query)
+        rows, is_full = self._rows_to_sum(scope, layout.VERSION, start, query)
+        if not rows:
+            return Page(())
+        sizes = []
+        for key, entry in rows:
+            is_old, previous = key[:-8] == previous, key[:-8]
+            if (marker := is_marker(entry.value)) or is_old:
+                sizes.append((layout.split_text(key[1:])[0], size_in(entry.value), marker))
+        last = load_listed(rows[-1][1].value, is_current=False)
+        return Page(add_up(query.prefix, depth, sizes), (), is_full, last.key, last.version_id)
+
+    def _rows_to_sum(
+        self, scope: bytes, tag: bytes, start: bytes, query: Query
+    ) -> tuple[Sequence[tuple[bytes, Entry]], bool]:
+        """Return the next rows below the query's prefix, and whether more may follow."""
+        prefix, limit = tag + layout.text(query.prefix), min(query.limit, LISTED_ROWS_MAX)
+        start, end = max(start, prefix), layout.prefix_end(prefix)
+        rows = self._keyspace.scan(scope, start, end, limit) if start < end else ()
+        return rows, len(rows) == limit
+
+    def _start_of_versions(self, scope: bytes, query: VersionQuery) -> tuple[bytes, bytes]:
+        """Return the row key at which a page starts. If that is among one key's versions, also return their prefix."""
+        if not query.after or query.after_version_id is None:
+            return self._start(layout.VERSION, query.after), b""
+        rows_of_key = layout.VERSION + layout.ended(query.after)
+        sequence = self._resume_sequence(scope, query.after, query.after_version_id)
+        if sequence is None:
+            return rows_of_key, b""
+        return rows_of_key + layout.newest_first(sequence) + b"\x00", rows_of_key
 
     def _resume_sequence(self, scope: bytes, key: str, version_id: str) -> int | None:
         """Return the sequence number of `version_id`, the version of `key` that ended the previous page.

@@ -6,6 +6,7 @@ Field names are kept short for speed, because one page of a listing decodes up t
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
@@ -133,6 +134,21 @@ def load_listed(value: bytes, *, is_current: bool) -> ListedRow:
         f["k"], f["v"], is_current, f.get("x", False), f["o"], f["m"], f.get("n", 0), f.get("e", ""),
         f.get("sc", "STANDARD"), algorithm, type_,
     )  # fmt: skip
+
+
+# Inside a JSON string, a quotation mark follows a backslash. These patterns can therefore match only the fields.
+_SIZE = re.compile(rb',"n":([0-9]+)').search
+_IS_MARKER = b',"x":true'
+
+
+def size_in(value: bytes) -> int:
+    """Return an encoded version's size, several times faster than `load_listed` would."""
+    found = _SIZE(value)
+    return int(found[1]) if found else 0
+
+
+def is_marker(value: bytes) -> bool:
+    return _IS_MARKER in value
 
 
 # -- uploads and parts -------------------------------------------------------------------------------------------

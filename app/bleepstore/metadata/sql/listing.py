@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from bleepstore.domain.names import KEY_MAX_BYTES, creation_of_upload, has_version_time
 from bleepstore.domain.types import ListedVersion, ListQuery, Page, Upload, UploadQuery, Version, VersionQuery
+from bleepstore.metadata.features.sums import LISTED_ROWS_MAX, FolderSum, add_up
 from bleepstore.metadata.sql import listing_statements, rows
 from bleepstore.metadata.sql.mutation import Params, Read
 from bleepstore.metadata.sql.rows import UPLOAD_COLUMNS, VERSION_COLUMNS
@@ -19,6 +20,7 @@ Row = Sequence[Any]
 Columns = list[list[Any]]  # of a page; the first has the keys
 
 LONG_ARRAY_CHARS: Final = 1_000
+SUM_STEPS_MAX: Final = 2_000  # a folder takes two steps, and one more for each level
 _LAST_CHARACTER: Final = "\U0010ffff"
 # A string that sorts after every possible key. It repeats the highest code point and is longer than any key.
 AFTER_ALL_KEYS: Final = _LAST_CHARACTER * (KEY_MAX_BYTES // 4 + 1)
@@ -154,6 +156,21 @@ def list_uploads(read: Read, bucket_id: int, query: UploadQuery) -> Page[Upload]
     return _page(found[0], query.limit, partial(_uploads, query.bucket), lambda row: row.upload_id)
 
 
+def sum_objects(read: Read, bucket_id: int, query: ListQuery, depth: int) -> Page[FolderSum]:
+    params = _params(bucket_id, query) | {"rows": query.limit, "depth": depth, "steps": SUM_STEPS_MAX + depth}
+    folders, sums, (is_truncated, last) = map(json.loads, read(listing_statements.SUM_OBJECTS, params)[0])
+    found = tuple(FolderSum(folder, *each) for folder, each in zip(folders, sums, strict=True))
+    return Page(found, (), bool(is_truncated), last)
+
+
+def sum_old_versions(read: Read, bucket_id: int, query: VersionQuery, depth: int) -> Page[FolderSum]:
+    limit = min(query.limit, 4 * LISTED_ROWS_MAX)  # these rows are far cheaper than a listing's
+    params = _version_params(read, bucket_id, query) | {"limit": limit}
+    keys, sizes, are_markers, ids = map(_decode, read(listing_statements.OLD_VERSIONS, params)[0][1:])
+    found = add_up(query.prefix, depth, zip(keys, sizes, are_markers, strict=True))
+    return Page(found, (), len(keys) == limit, keys[-1], ids[-1]) if keys else Page(())
+
+
 def _current[T](
     read: Read, bucket_id: int, query: ListQuery, flat: str, walk: str, make: Callable[[Columns], Iterable[T]]
 ) -> Page[T]:
@@ -211,15 +228,19 @@ def _versions[V: ListedVersion](
 ) -> Page[V]:
     if query.limit < 1:
         return Page(())
+    params = _version_params(read, bucket_id, query)
+    found = read(walk if query.delimiter or params["seed_cut"] is not None else flat, params)
+    return _page(found[0], query.limit, make, lambda row: row.version_id)
+
+
+def _version_params(read: Read, bucket_id: int, query: VersionQuery) -> dict[str, Any]:
     params = _params(bucket_id, query)
     seed = None
     if query.after_version_id is not None and _is_inside(query):
         seed = _resume_sequence(read, bucket_id, query.after, query.after_version_id)
         if seed is None:
             params["start"] = query.after
-    params |= {"seed_cut": None if seed is None else 0, "seed_key": query.after, "seed_sequence": seed}
-    found = read(walk if query.delimiter or seed is not None else flat, params)
-    return _page(found[0], query.limit, make, lambda row: row.version_id)
+    return params | {"seed_cut": None if seed is None else 0, "seed_key": query.after, "seed_sequence": seed}
 
 
 def _resume_sequence(read: Read, bucket_id: int, key: str, version_id: str) -> int | None:

@@ -255,6 +255,64 @@ WITH RECURSIVE walk (cut, key, created_ms, upload_id, n) AS (
 )
 """  # noqa: S608 - constants
 
+_NEXT_SLASH: Final = "instr(substr(CAST({key} AS BLOB), walk.length + 1), x'2f')"
+# The first key after the folder, but not after the page. "0" follows "/".
+_FOLDER_END: Final = """
+CASE walk.slashes WHEN 0 THEN walk.bound
+ELSE min(walk.bound, CAST(substr(CAST(walk.head AS BLOB), 1, walk.length - 1) AS TEXT) || '0') END
+"""
+_SLASH_IN_HEAD: Final = _NEXT_SLASH.format(key="walk.head")
+
+# GROUP BY would compute and sort a folder's name for each object, which takes five times as long. This statement divides
+# the page into runs, which are ranges of keys from `head` to `stop` in one folder, and adds up each on the index.
+# Each step of the walk either begins a run, extends the `length` of its folder's name to the next slash, or finds its
+# `stop`. A run above the full depth also stops at the next subfolder.
+SUM_OBJECTS: Final = f"""
+WITH RECURSIVE walk (bound, head, length, slashes, stop) AS (
+    SELECT COALESCE((SELECT key FROM versions WHERE {_RANGE} AND {LISTED} ORDER BY key LIMIT 1 OFFSET :rows), :end),
+        NULL, 0, 0, :start
+    UNION ALL
+    SELECT bound, {_first_listed("walk.stop")}, :prefix_bytes, 0, NULL FROM walk WHERE stop < bound
+    UNION ALL
+    SELECT bound, head, length + {_SLASH_IN_HEAD}, slashes + 1, NULL FROM walk
+    WHERE stop IS NULL AND head < bound AND slashes < :depth AND {_SLASH_IN_HEAD} > 0
+    UNION ALL
+    SELECT bound, head, length, slashes, COALESCE(
+        CASE WHEN slashes < :depth THEN (
+            SELECT key FROM versions WHERE bucket_id = :bucket_id AND key > walk.head AND key < {_FOLDER_END}
+            AND {LISTED} AND {_NEXT_SLASH.format(key="key")} > 0 ORDER BY key LIMIT 1) END,
+        {_FOLDER_END})
+    FROM walk WHERE stop IS NULL AND head < bound AND (slashes = :depth OR {_SLASH_IN_HEAD} = 0)
+    LIMIT :steps
+),
+runs (folders, sums, stop) AS (
+    SELECT json_group_array(CAST(substr(CAST(head AS BLOB), 1, length) AS TEXT)),
+        json_group_array(json((
+            SELECT json_array(count(*), sum(size_bytes)) FROM versions
+            WHERE bucket_id = :bucket_id AND key >= walk.head AND key < walk.stop AND {LISTED}))),
+        max(stop)
+    FROM walk WHERE head IS NOT NULL AND stop IS NOT NULL
+)
+SELECT folders, sums, json_array({_first_listed("runs.stop")} IS NOT NULL, COALESCE((
+    SELECT key FROM versions WHERE bucket_id = :bucket_id AND key < runs.stop AND {LISTED} ORDER BY key DESC LIMIT 1), ''))
+FROM runs
+"""  # noqa: S608 - constants
+
+OLD_VERSIONS: Final = _page(
+    None,
+    "version.key",
+    ("version.size_bytes", "version.is_marker", "version.version_id"),
+    f"""
+    FROM (
+        SELECT key, sequence FROM versions
+        WHERE bucket_id = :bucket_id AND key = :seed_key AND sequence < :seed_sequence AND {HIDDEN}
+        UNION ALL
+        SELECT key, sequence FROM versions WHERE {_RANGE} AND {HIDDEN}
+        ORDER BY key, sequence DESC LIMIT :limit
+    ) AS place CROSS JOIN versions AS version ON version.sequence = place.sequence
+    """,  # noqa: S608 - constants
+)
+
 SEQUENCE_OF: Final = f"""
 SELECT sequence FROM versions WHERE bucket_id = :bucket_id AND key = :key AND version_id = :id AND NOT is_current
 UNION ALL

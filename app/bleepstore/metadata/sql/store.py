@@ -30,6 +30,7 @@ from bleepstore.domain.types import (
 )
 from bleepstore.metadata.base import CHANGES_PAGE_MAX
 from bleepstore.metadata.features.lifecycle import Reminder, Written
+from bleepstore.metadata.features.sums import FolderSum
 from bleepstore.metadata.sql import buckets, changes, lifecycle, listing, move, properties, rows, scans, uploads, usage
 from bleepstore.metadata.sql.annotations import SqlAnnotations
 from bleepstore.metadata.sql.execution import Request
@@ -60,6 +61,12 @@ class SqlStore(SqlAnnotations, SqlIdentities, SqlQuotas, SqlSweeping):
         if brief:
             return listing.list_versions_briefly(read, bucket_id, query)
         return listing.list_versions(read, bucket_id, query)
+
+    def sum_objects(self, query: ListQuery, depth: int) -> Page[FolderSum]:
+        return listing.sum_objects(self._opened.scan_rows, self._id_of(query), query, depth)
+
+    def sum_old_versions(self, query: VersionQuery, depth: int) -> Page[FolderSum]:
+        return listing.sum_old_versions(self._opened.scan_rows, self._id_of(query), query, depth)
 
     def list_uploads(self, query: UploadQuery) -> Page[Upload]:
         return listing.list_uploads(self._opened.scan_rows, self._id_of(query), query)

@@ -16,6 +16,8 @@ _TYPES_OF_OPERATIONS: Final = {
     "ListObjects": "list",
     "ListObjectsV2": "list",
     "ListObjectVersions": "list",
+    "GetFolderSizes": "list",
+    "ListRows": "list",
     "DeleteObjects": "delete",
 }
 _OTHER: Final = (OTHER_BUCKETS, OTHER_BUCKETS)

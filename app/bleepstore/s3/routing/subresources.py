@@ -9,6 +9,7 @@ model, but they also select operations (see s3/routing/router.py).
 
 from __future__ import annotations
 
+from bleepstore.domain.find import ROWS, USAGE
 from bleepstore.s3.routing.rule import Level
 
 OF_BUCKETS = frozenset(
@@ -67,7 +68,7 @@ OF_OBJECTS = frozenset(
 
 # BleepStore's own sub-resources. The prefix keeps them from colliding with a future AWS name.
 ARCHIVE = "bleepstore-archive"
-OUR_OWN = frozenset({ARCHIVE})
+OUR_OWN = frozenset({ARCHIVE, ROWS, USAGE})
 # MinIO's, for `mc replicate`.
 OF_MINIO = frozenset({"replication-metrics", "replication-reset", "replication-reset-status"})
 # MinIO's, for listening to the events of one bucket or of all buckets.

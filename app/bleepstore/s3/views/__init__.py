@@ -5,6 +5,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import Final
 
+from bleepstore.domain.find import ROWS, USAGE
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import COPY_SOURCE, Rule
 from bleepstore.s3.routing.subresources import ARCHIVE, EVENTS, OF_MINIO
@@ -17,6 +18,7 @@ RESOURCES: Final = {
     "buckets.bucket": ("", "location"),
     "buckets.cors": ("cors",),
     "buckets.encryption": ("encryption",),
+    "buckets.find": (ROWS, USAGE),
     "buckets.lifecycle": ("lifecycle",),
     "buckets.listing": ("", "versions"),
     "buckets.notifications": ("notification", EVENTS),

@@ -145,6 +145,14 @@ def encodes_urls(query: Query) -> bool:
     return True
 
 
+def skips_unreadable(query: Query) -> bool:
+    """Return whether a request asks to skip the objects that the caller cannot read. Raises: InvalidArgument."""
+    value = query.get("unreadable") or "fail"
+    if value not in ("fail", "skip"):
+        raise InvalidArgument.about("unreadable", value, "unreadable must be fail or skip.")
+    return value == "skip"
+
+
 def encode_token(kind: str, after: str) -> str:
     """Return a continuation token for a listing that resumes after the key or name `after`.
 

@@ -90,6 +90,8 @@ def test_every_route_is_an_aws_operation_or_a_known_extension() -> None:
         "PostObject",
         "DownloadObjects",
         "DownloadListedObjects",
+        "GetFolderSizes",
+        "ListRows",
         "ListenBucketNotification",
         "ListenNotification",
         "GetBucketReplicationMetrics",

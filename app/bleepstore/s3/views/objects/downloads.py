@@ -31,6 +31,7 @@ from bleepstore.s3.parsing.encryption import key_of
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.subresources import ARCHIVE
+from bleepstore.s3.views.common import skips_unreadable
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -82,7 +83,7 @@ class _Finder:
         self._request = request
         self._caller = Caller(request)
         self._is_list = is_list
-        self.skips_unreadable = _skips_unreadable(request)
+        self.skips_unreadable = skips_unreadable(request.query)
 
     def find(self, keys: Iterable[str], *, with_bytes: bool = True) -> Iterator[archives.Found]:
         """Yield the objects with these keys, except those that the archive omits. Raises: the errors of `_require`."""
@@ -160,14 +161,6 @@ def _require(request: S3Request, key: str, found: Lookup) -> archives.Found:
     # An SSE-C key in the request applies only to SSE-C objects. The data key of any other encrypted object is
     # decrypted later, when the object is read.
     return archives.Found(version, key_of(request, version) if version.encryption.kind == SSE_C else None)
-
-
-def _skips_unreadable(request: S3Request) -> bool:
-    """Return whether the request asks to skip missing and unreadable objects. Raises: InvalidArgument."""
-    value = request.query.get(_UNREADABLE) or "fail"
-    if value not in ("fail", "skip"):
-        raise InvalidArgument.about(_UNREADABLE, value, f"{_UNREADABLE} must be fail or skip.")
-    return value == "skip"
 
 
 def _keys_below(request: S3Request) -> Iterator[str]:
