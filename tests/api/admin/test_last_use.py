@@ -84,6 +84,9 @@ def test_every_interface_counts_and_a_clean_restart_keeps_the_uses(start_server:
     page = ConsoleServer(server).client().get("/keys").text
     assert "(metrics)" in page
     assert "(console)" in page
+    owner = root.user(allow("iam:*"))
+    root.key(owner.name)
+    assert "No use recorded" in ConsoleServer(server).client(pair(owner)).get("/connect").text
 
 
 def test_iam_and_the_command_show_keys_and_roles(administered: RunningServer, admin: Admin, root: Caller) -> None:

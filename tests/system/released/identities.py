@@ -55,6 +55,8 @@ def dump_identities(server: RunningServer) -> Dump:
     iam = _iam(server)
     details = iam.get_paginator("get_account_authorization_details")
     found = details.paginate(Filter=["User", "Group", "Role", "LocalManagedPolicy"]).build_full_result()
+    for role in found["RoleDetailList"]:
+        role.pop("RoleLastUsed", None)  # the tests themselves change it
     found["keys"] = iam.list_access_keys(UserName="bob")["AccessKeyMetadata"]
     return dict(json.loads(json.dumps(found, default=str)))
 

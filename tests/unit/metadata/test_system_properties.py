@@ -43,6 +43,7 @@ WRITE = re.compile(
     r"\.put_note\b(?!`)|\bProperty(\[\S+\])?\(|\b_declare\(\"|INTO (main\.)?notes|(KEEP|PUT)_NOTE|layout\.NOTE"
 )
 ONLY_CONVERTED = {"restored", "origins/bucket/x", "orphans.x", "history/jobs", "history/job/x"}
+ONLY_CONVERTED |= {"last_use_since"}
 NEVER_KEPT = {"schedule.safety_copy", "cold_tier", "tier_shipper", "backup", "restoring", "batch_epoch", "feed.lease.x"}
 NEVER_KEPT |= {"removed_master_keys"}
 

@@ -63,7 +63,11 @@ def connect() -> str:
     """Show how to connect a client. Non-administrators also see their own access keys, if IAM allows that."""
     has_own = visitor().token is None and might("iam:ListAccessKeys") and not may("admin:ListServiceAccounts")
     found = attempt(iam, "ListAccessKeys") if has_own else None
-    return render("access/connect", keys=found.findall(".//member") if isinstance(found, xml.Element) else [])
+    keys = found.findall(".//member") if isinstance(found, xml.Element) else []
+    names = (each.findtext("AccessKeyId") for each in keys if might("iam:GetAccessKeyLastUsed"))
+    uses = {name: attempt(iam, "GetAccessKeyLastUsed", AccessKeyId=name) for name in names}
+    dates = {name: use.findtext(".//LastUsedDate") for name, use in uses.items() if isinstance(use, xml.Element)}
+    return render("access/connect", keys=keys, last_used=dates)
 
 
 @bp.post("/connect/keys")
