@@ -38,6 +38,7 @@ from tests.contract.metadata.removing import RemoveContract
 from tests.contract.metadata.renaming import RenameContract
 from tests.contract.metadata.replicas import ReplicaContract
 from tests.contract.metadata.replication_states import ReplicationStateContract
+from tests.contract.metadata.reservations import ReservationContract
 from tests.contract.metadata.texts import TextContract
 from tests.contract.metadata.uploads import UploadContract
 from tests.contract.metadata.whole import WholeContract
@@ -64,6 +65,7 @@ class MetadataContract(
     AppendContract,
     AnnotationContract,
     QuotaContract,
+    ReservationContract,
     ReplicaContract,
     ReplicationStateContract,
     ExchangeContract,

@@ -4,18 +4,25 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from typing import Any, Final
 
 from bleepstore.domain.dates import iso_date
 from bleepstore.observe.terminal import printable
 from bleepstore.util.sizes import binary_size, exact_size
 
+_TITLES: Final = {
+    "noncurrent_versions": "old versions",
+    "noncurrent_bytes": "old size",
+    "upload_bytes": "upload size",
+}
+
 
 def table(rows: Iterable[Mapping[str, Any]], columns: Sequence[str]) -> str:
     """Format rows as a table with a header line. Numbers are right-aligned."""
     cells = [[shown(row[column], column) for column in columns] for row in rows]
-    titles = [column.removesuffix("_bytes").replace("_", " ").upper() for column in columns]
-    return aligned([titles, *cells], [column.endswith(("_bytes", "objects", "count")) for column in columns])
+    titles = [_TITLES.get(column, column.removesuffix("_bytes")).replace("_", " ").upper() for column in columns]
+    are_numbers = [column.endswith(("_bytes", "objects", "versions", "uploads", "count")) for column in columns]
+    return aligned([titles, *cells], are_numbers)
 
 
 def aligned(cells: Sequence[Sequence[str]], are_numbers: Sequence[bool]) -> str:

@@ -6,6 +6,8 @@ Every metadata engine applies this rule when it commits a write. Source: specs/q
 from __future__ import annotations
 
 import json
+from collections import Counter
+from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 from bleepstore.domain.errors import QuotaExceeded, UserQuotaExceeded
@@ -31,12 +33,25 @@ class Quota(NamedTuple):
     """The quota limits of a bucket or a user, together with the current usage.
 
     `size_bytes` and `objects` are the usage. Noncurrent versions count towards `size_bytes`, but not towards `objects`.
+
+    `uploads` counts the unfinished uploads, and `reserved_bytes` is what they take from `max_bytes`, in addition to
+    `size_bytes`. Both are 0 without a limit on bytes.
     """
 
     max_bytes: int | None
     max_objects: int | None
     size_bytes: int
     objects: int
+    uploads: int = 0
+    reserved_bytes: int = 0
+
+
+class Growth(NamedTuple):
+    """The bytes that a part adds to the uploads to one key, less those of the part that it replaces."""
+
+    bucket: Bucket
+    key: str
+    size_bytes: int
 
 
 def dump(limits: Limits) -> str:
@@ -72,6 +87,27 @@ def admits(limits: Limits, used: tuple[int, int], change: tuple[int, int]) -> bo
     return (more_bytes <= 0 or max_bytes is None or size_bytes + more_bytes <= max_bytes) and (
         more_objects <= 0 or max_objects is None or objects + more_objects <= max_objects
     )
+
+
+def reserved_bytes(uploads: Iterable[tuple[str, int]], replaceable: Mapping[str, int]) -> int:
+    """Return what one bucket's unfinished uploads take from a quota. `uploads` yields their keys and sizes.
+
+    `replaceable` has the bytes that an upload to a key would free. Only one upload can free them, so they are
+    subtracted once for each key. metadata/sql/upload_usage.py implements the same rule in SQL.
+    """
+    by_key = Counter[str]()
+    for key, size_bytes in uploads:
+        by_key[key] += size_bytes
+    return sum(max(0, size_bytes - replaceable.get(key, 0)) for key, size_bytes in by_key.items())
+
+
+def admits_parts(quota: Quota) -> bool:
+    """Return whether a quota allows the unfinished uploads to grow to `quota.reserved_bytes`.
+
+    All reserved bytes must fit, not only the new ones. Otherwise a client could exceed the quota without bound, by
+    renaming one object from key to key and uploading parts that would replace it each time.
+    """
+    return admits(Limits(quota.max_bytes), (quota.size_bytes, 0), (quota.reserved_bytes, 0))
 
 
 def error_for(user_id: str | None) -> QuotaExceeded:

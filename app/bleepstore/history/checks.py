@@ -83,7 +83,7 @@ def obstacles(batch: Batch, checked: Progress) -> Iterator[str]:
         gained = added + checked.of("from_others")  # an object counts for the writer of its current version
         limited[f"the user {batch.principal.origin.user}"] = store.metadata.user_quota(user_id), gained
     for whose, (quota, objects) in limited.items():
-        needed = quota.size_bytes + size_bytes
+        needed = quota.size_bytes + quota.reserved_bytes + size_bytes
         if size_bytes and quota.max_bytes is not None and needed > quota.max_bytes:
             yield (
                 f"The quota of {whose} is {binary_size(quota.max_bytes)}, but must be at least {needed:,} bytes. "

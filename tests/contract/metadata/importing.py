@@ -58,7 +58,7 @@ def named(manifests: Sequence[Sequence[int]]) -> list[list[str]]:
 class CutOff:
     """Wraps a store, and interrupts the caller after a given number of changes to versions, uploads or buckets."""
 
-    CHANGES = ("create_bucket", "delete_bucket", "create_upload", "put_part", "publish", "remove")
+    CHANGES = ("create_bucket", "delete_bucket", "create_upload", "put_stored_part", "publish", "remove")
 
     def __init__(self, store: MetadataStore, changes: int) -> None:
         self._store, self._left = store, changes

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -305,24 +306,36 @@ def upload_parts(scene: Scene, bucket: str, key: str, size_bytes: int, user: str
     writer = written(scene, bucket, key, 0, user).writer
     upload = Upload(upload_id, bucket, key, USERS[user], user, scene.now_ms, writer=writer)
     scene.store.create_upload(upload, scene.op())
-    scene.store.put_part(bucket, key, upload_id, scene.part(1, size_bytes), scene.op())
+    scene.store.put_stored_part(bucket, key, upload_id, scene.part(1, size_bytes), scene.op())
     assert scene.store.upload(bucket, key, upload_id).writer == writer
     new = scene.completing(bucket, key, upload_id, [PartRun(1, 1, size_bytes)])
-    scene.store.publish(new._replace(owner_id=USERS[user], writer=writer), None, scene.op())
+    with _aborted_if_refused(scene, bucket, key, upload_id):
+        scene.store.publish(new._replace(owner_id=USERS[user], writer=writer), None, scene.op())
 
 
 def append(scene: Scene, version: Version, size_bytes: int, user: str) -> None:
     """Append to an object. Its existing bytes become the first part of a new upload."""
     bucket, key = version.bucket, version.key
-    upload_id = scene.upload(bucket, key)
-    scene.store.put_part(bucket, key, upload_id, scene.part(1, version.size_bytes), scene.op())
+    upload_id = scene.op()
+    scene.store.create_upload(Upload(upload_id, bucket, key, USERS[user], user, scene.now_ms, writer=user), scene.op())
+    scene.store.put_stored_part(bucket, key, upload_id, scene.part(1, version.size_bytes), scene.op())
     runs = (PartRun(1, 1, version.size_bytes), PartRun(2, 1, size_bytes))
     part: Part = scene.part(2, size_bytes)
     new = Append(
         bucket, key, scene.version_id(), scene.now_ms, version.sequence, part, Manifest(upload_id, runs),
         version.size_bytes + size_bytes, "e-2", None, writer=user,
     )  # fmt: skip
-    scene.store.append(new, scene.op())
+    with _aborted_if_refused(scene, bucket, key, upload_id):
+        scene.store.append(new, scene.op())
+
+
+@contextmanager
+def _aborted_if_refused(scene: Scene, bucket: str, key: str, upload_id: str) -> Iterator[None]:
+    try:
+        yield
+    except QuotaExceeded:
+        scene.store.abort_upload(bucket, key, upload_id, scene.op(), scene.now_ms)
+        raise
 
 
 def rename(scene: Scene, bucket: str, source: str, key: str) -> None:

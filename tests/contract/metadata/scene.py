@@ -67,14 +67,18 @@ class Scene:
             own = [row for row in kept if row.bucket == name]
             current = sum(row.is_current for row in own)
             limits = quotas.limits_of(self.store.bucket(name))
-            usages.append(BucketUsage(name, current, len(own), sum(row.size_bytes for row in own), *limits))
+            uploads = self.store.list_uploads(UploadQuery(name)).entries
+            parts = [part for each in uploads for part in self.store.parts(each.upload_id, 1, 10_000, 10_000)]
+            size_bytes, upload_bytes = sum(row.size_bytes for row in own), sum(part.size_bytes for part in parts)
+            usages.append(BucketUsage(name, current, len(own), size_bytes, *limits, len(uploads), upload_bytes))
         return Usage(
             buckets=len(buckets),
-            uploads_open=sum(len(self.store.list_uploads(UploadQuery(name)).entries) for name in buckets),
+            uploads_open=sum(each.uploads for each in usages),
             objects=sum(row.is_current for row in kept),
             versions=len(kept),
             size_bytes=sum(row.size_bytes for row in kept),
-            largest=tuple(sorted(usages, key=lambda each: (-each.size_bytes, each.bucket))),
+            largest=tuple(sorted(usages, key=lambda each: (-each.size_bytes - each.upload_bytes, each.bucket))),
+            upload_bytes=sum(each.upload_bytes for each in usages),
         )
 
     # -- names ---------------------------------------------------------------------------------------------------

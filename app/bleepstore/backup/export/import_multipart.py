@@ -84,7 +84,7 @@ def fill_upload(metadata: MetadataStore, upload: Upload, parts: Sequence[Part]) 
     there = {each.number for each in metadata.parts(upload.upload_id, 1, last, last)} if last else set()
     for part in parts:
         if part.number not in there:
-            metadata.put_part(upload.bucket, upload.key, upload.upload_id, part, new_op_id())
+            metadata.put_stored_part(upload.bucket, upload.key, upload.upload_id, part, new_op_id())
 
 
 def _try_publish(metadata: MetadataStore, new: NewVersion) -> bool:

@@ -43,6 +43,8 @@ def send(bucket: str) -> dict[str, str]:
         while 0 < (wire.length or 0) <= DISCARD_MAX_BYTES and wire.receive(1 << 18):
             pass
         if failure.code == QuotaExceeded.code:
+            if "upload" in query:
+                attempt(gateway.s3, "DELETE", Address(bucket, query["key"]).target(uploadId=query["upload"]))
             raise _no_room(failure) from None
         raise
 
@@ -79,7 +81,7 @@ def _check_name(address: Address) -> None:
 
 
 def _require_room(address: Address, size_bytes: int) -> None:
-    """Refuse a file that is too large for a quota. S3 learns its size only after the last part."""
+    """Refuse a file that is too large for a quota. S3 would first receive all the parts that fit."""
 
     def view(request: S3Request) -> None:
         user_id = counted(request.principal.writer_id, request.principal.id)
@@ -97,7 +99,7 @@ def _complete(address: Address, upload: str) -> None:
     except Failure as failure:
         if failure.code != QuotaExceeded.code:
             raise
-        attempt(gateway.s3, "DELETE", address.target(uploadId=upload))  # no quota counts the parts
+        attempt(gateway.s3, "DELETE", address.target(uploadId=upload))
         raise _no_room(failure) from None
 
 

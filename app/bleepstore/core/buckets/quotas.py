@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from typing import Final
+
 from bleepstore.core.store import Store
 from bleepstore.domain import quotas
-from bleepstore.domain.errors import InvalidArgument
+from bleepstore.domain.errors import InvalidArgument, QuotaExceeded
 from bleepstore.domain.identity_errors import NoSuchEntity
 from bleepstore.domain.names import new_op_id
-from bleepstore.domain.quotas import LIMIT_MAX, NO_LIMITS, Limits, Quota
-from bleepstore.domain.types import Bucket
+from bleepstore.domain.quotas import LIMIT_MAX, NO_LIMITS, Growth, Limits, Quota
+from bleepstore.domain.types import Bucket, Upload
+
+PRECHECK_MIN_BYTES: Final = 1 << 20  # for bodies of this size or more, the quota is checked before the body is received
+UPLOADS_MAX: Final = 10_000  # unfinished uploads under one limit on bytes; each write under that limit reads them
 
 
 def bucket_quota(store: Store, bucket: str) -> Quota:
@@ -53,18 +59,47 @@ def require_room(store: Store, bucket: Bucket, key: str, user_id: str | None, si
 
     Raises: QuotaExceeded, NoSuchBucket.
     """
-    metadata = store.metadata
-    has_limit = quotas.limits_of(bucket).max_bytes is not None
-    checked: dict[str | None, Quota] = {None: metadata.bucket_quota(bucket)} if has_limit else {}
-    if user_id is not None:
-        checked[user_id] = metadata.user_quota(user_id)
-    for whose, quota in checked.items():
-        limits, used = Limits(quota.max_bytes), (quota.size_bytes, quota.objects)
+    for whose in _limited(store, bucket, user_id):
+        quota = _quota(store, bucket, whose)
+        limits, used = Limits(quota.max_bytes), (quota.size_bytes + quota.reserved_bytes, quota.objects)
         if quotas.admits(limits, used, (size_bytes, 0)):
             continue
-        replaced = metadata.look_up(bucket.name, key).version
+        replaced = store.metadata.look_up(bucket.name, key).version
         if not quotas.admits(limits, used, (size_bytes - (0 if replaced is None else replaced.size_bytes), 0)):
             raise quotas.error_for(whose)
+
+
+def require_room_for_part(store: Store, bucket: Bucket, upload: Upload, number: int, size_bytes: int | None) -> None:
+    """Check early, like `require_room`, whether a large part would exceed a quota. Raises: QuotaExceeded."""
+    if size_bytes is None or size_bytes < PRECHECK_MIN_BYTES:
+        return
+    for whose in _limited(store, bucket, quotas.counted(upload.writer, upload.owner_id)):
+        replaced = store.metadata.parts(upload.upload_id, number, number, 1)
+        growth = Growth(bucket, upload.key, size_bytes - sum(part.size_bytes for part in replaced))
+        if growth.size_bytes > 0 and not quotas.admits_parts(store.metadata.quota_after(growth, whose)):
+            raise quotas.error_for(whose)
+
+
+def require_room_for_upload(store: Store, bucket: Bucket, user_id: str | None) -> None:
+    """Raise QuotaExceeded if a limit on bytes has UPLOADS_MAX unfinished uploads. Concurrent requests may add a few."""
+    for whose in _limited(store, bucket, user_id):
+        if _quota(store, bucket, whose).uploads >= UPLOADS_MAX:
+            raise QuotaExceeded(
+                f"A {'bucket' if whose is None else 'user'} with a quota can have at most {UPLOADS_MAX:,} unfinished "
+                "multipart uploads. Complete or abort some."
+            )
+
+
+def _limited(store: Store, bucket: Bucket, user_id: str | None) -> Iterator[str | None]:
+    """Yield None if the bucket has a limit on bytes, and then `user_id` if that user has one."""
+    if quotas.limits_of(bucket).max_bytes is not None:
+        yield None
+    if user_id is not None and store.metadata.user_limits(user_id).max_bytes is not None:
+        yield user_id
+
+
+def _quota(store: Store, bucket: Bucket, user_id: str | None) -> Quota:
+    return store.metadata.bucket_quota(bucket) if user_id is None else store.metadata.user_quota(user_id)
 
 
 def _user_id(store: Store, name: str) -> str:

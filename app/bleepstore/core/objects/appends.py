@@ -125,7 +125,7 @@ def _publish(
     if not received.size_bytes:
         raise _empty()
     for _ in range(ATTEMPTS_MAX):
-        base = _base_of(store, version, data_key)
+        base = _base_of(store, version, data_key, writer)
         try:
             append = _next(store, bucket, version, base, received, condition)._replace(writer=writer)
             operation = op_id(store, bucket, version.key, size_bytes=append.size_bytes, etag=append.etag)
@@ -210,7 +210,7 @@ def _grown_checksum(version: Version, received: ReceivedBody) -> Checksum | None
 # -- the upload that holds an appendable object's parts --------------------------------------------------------------
 
 
-def _base_of(store: Store, version: Version, data_key: bytes | None) -> Base:
+def _base_of(store: Store, version: Version, data_key: bytes | None, writer: str | None) -> Base:
     manifest = version.content.manifest
     if manifest is not None:
         try:
@@ -222,10 +222,10 @@ def _base_of(store: Store, version: Version, data_key: bytes | None) -> Base:
             # response in `completed`, and its parts must not change.
             if upload.state is UploadState.COMPLETED and upload.completed is None:
                 return Base(manifest.upload_id, manifest.runs, is_new=False)
-    return _own_upload(store, version, data_key)
+    return _own_upload(store, version, data_key, writer)
 
 
-def _own_upload(store: Store, version: Version, data_key: bytes | None) -> Base:
+def _own_upload(store: Store, version: Version, data_key: bytes | None, writer: str | None) -> Base:
     """Create an internal multipart upload whose parts are the object's existing blobs, so that more can be appended.
 
     If this process dies before the append is committed, the upload expires like any other abandoned upload.
@@ -240,12 +240,13 @@ def _own_upload(store: Store, version: Version, data_key: bytes | None) -> Base:
         created_ms=created_ms,
         attributes=version.attributes,
         encryption=None if version.encryption is None else version.encryption._replace(seal=None),
+        writer=writer or version.writer,
     )
     parts = list(_parts_of(store, version, data_key))
     store.metadata.create_upload(upload, new_op_id())
 
     def put(part: Part) -> None:
-        store.metadata.put_part(upload.bucket, upload.key, upload.upload_id, part, new_op_id())
+        store.metadata.put_stored_part(upload.bucket, upload.key, upload.upload_id, part, new_op_id())
 
     try:
         runtime.gather([partial(put, part) for part in parts], CONCURRENT_PARTS_MAX)

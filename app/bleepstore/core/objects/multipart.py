@@ -174,14 +174,18 @@ def new_part(received: ingest.ReceivedBody, number: int, encryption: Encryption 
     )  # fmt: skip
 
 
-def commit_part(store: Store, upload: Upload, part: Part) -> None:
-    """Add a newly received part to an upload. If the metadata rejects the part, its blob is deleted."""
+def commit_part(store: Store, upload: Upload, part: Part, *, is_rewritten: bool = False) -> None:
+    """Add a newly received part to an upload. If the metadata rejects the part, its blob is deleted.
+
+    No quota rejects a part that `is_rewritten` from one that the client has already stored.
+    """
+    put_part = store.metadata.put_stored_part if is_rewritten else store.metadata.put_part
     bucket, upload_id = upload.bucket, upload.upload_id
     with ingest.discarding(store, part.blob):
         operation = op_id(
             store, bucket, size_bytes=part.size_bytes, etag=part.etag, upload_id=upload_id, part_number=part.number
         )
-        store.metadata.put_part(bucket, upload.key, upload_id, part, operation)
+        put_part(bucket, upload.key, upload_id, part, operation)
 
 
 def complete_upload(

@@ -143,4 +143,5 @@ def _encrypt_part(store: Store, upload: Upload, twin: Upload, part: Part) -> Non
             algorithm=None if part.checksum is None else part.checksum.algorithm,
             data_key=data_key,
         )
-    multipart.commit_part(store, twin, multipart.new_part(received, part.number, twin.encryption, part.modified_ms))
+    encrypted = multipart.new_part(received, part.number, twin.encryption, part.modified_ms)
+    multipart.commit_part(store, twin, encrypted, is_rewritten=True)

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from bleepstore.core.buckets.object_lock import locked_error
-from bleepstore.core.buckets.quotas import require_room
+from bleepstore.core.buckets.quotas import PRECHECK_MIN_BYTES, require_room
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.feed.describe import bucket_of, marker_state, op_id, removal_op_id, replication_state
 from bleepstore.core.objects import ingest
@@ -35,8 +35,6 @@ from bleepstore.domain.types import (
 )
 from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.runtime import paced
-
-QUOTA_PRECHECK_MIN_BYTES = 1 << 20  # for bodies of this size or more, the quota is checked before the body is received
 
 
 class NewObject(NamedTuple):
@@ -73,7 +71,7 @@ def put_object(
     Raises: any error of `ingest.receive_body` or `MetadataStore.publish`.
     """
     limits, size_bytes = store.limits, payload.size_bytes
-    if size_bytes is not None and size_bytes >= QUOTA_PRECHECK_MIN_BYTES:
+    if size_bytes is not None and size_bytes >= PRECHECK_MIN_BYTES:
         bucket = bucket or store.metadata.bucket(new.bucket)
         require_room(store, bucket, new.key, counted(new.writer, new.owner_id), size_bytes)
     received = ingest.receive_body(

@@ -94,6 +94,7 @@ class BucketUsage:
     """A bucket's usage and quota. Delete markers are not counted.
 
     `objects` counts current objects. `versions` and `size_bytes` cover both current and noncurrent versions.
+    `uploads` counts the unfinished multipart uploads. Their parts are in `upload_bytes`, and not in `size_bytes`.
     """
 
     bucket: str
@@ -102,11 +103,17 @@ class BucketUsage:
     size_bytes: int
     max_bytes: int | None = None
     max_objects: int | None = None
+    uploads: int = 0
+    upload_bytes: int = 0
+
+    @property
+    def noncurrent_versions(self) -> int:
+        return self.versions - self.objects
 
 
 @frozen_dataclass
 class Usage:
-    """The total usage of all buckets at one point in time. `largest` lists the largest buckets by descending size."""
+    """The total usage of all buckets at one point in time. `largest` is ordered by the bytes of versions and parts."""
 
     buckets: int
     uploads_open: int
@@ -114,6 +121,7 @@ class Usage:
     versions: int
     size_bytes: int
     largest: tuple[BucketUsage, ...] = ()
+    upload_bytes: int = 0
 
 
 @frozen_dataclass

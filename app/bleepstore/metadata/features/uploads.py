@@ -28,8 +28,13 @@ class UploadMethods(ABC):
 
         An existing part with the same number is replaced and left to garbage collection.
 
-        Raises: NoSuchBucket, NoSuchUpload, BlobCondemned (the new part's blob is already marked for deletion).
+        Raises: NoSuchBucket, NoSuchUpload, BlobCondemned (the new part's blob is already marked for deletion),
+        QuotaExceeded.
         """
+
+    def put_stored_part(self, bucket: str, key: str, upload_id: str, part: Part, op_id: str) -> None:
+        """Like `put_part`, but for bytes that have been accepted before. They count, but no quota rejects them."""
+        self.put_part(bucket, key, upload_id, part, op_id)
 
     @abstractmethod
     def parts(self, upload_id: str, first: int, last: int, limit: int) -> Sequence[Part]:

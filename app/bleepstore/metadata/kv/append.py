@@ -52,7 +52,7 @@ class Appends(Renames):
         history.add(version, None)
         self._refer(version.content, row.bucket.id, counts)
         self._count(tx, row.bucket, counts, append.created_ms)
-        self._charge(tx, row, history.tally)
+        self._charge(tx, row, history.tally, own_upload=append.manifest.upload_id)
         self._log(tx, row, op_id, "publish", append.key, version.version_id)
         tx.commit()
         return Published(version.version_id, version.sequence, version.modified_ms, row.bucket.versioning)

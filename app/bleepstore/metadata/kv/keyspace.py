@@ -26,9 +26,10 @@ from __future__ import annotations
 
 import json
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from operator import add
+from typing import Any
 
 from bleepstore.domain.types import Health
 
@@ -173,6 +174,7 @@ class Transaction:
         self._read: dict[bytes, bytes | None] = {}
         self._ahead: dict[bytes, Entry | None] = {}
         self._beside: dict[bytes, Transaction] = {}
+        self._results: dict[str, Any] = {}
 
     def read_ahead(self, *keys: bytes) -> None:
         """Prefetch several keys in one round trip. Do nothing if the engine does not support that.
@@ -218,6 +220,14 @@ class Transaction:
         if scope not in self._beside:
             self._beside[scope] = Transaction(self._keyspace, scope)
         return self._beside[scope]
+
+    def once[T](self, name: str, read: Callable[[], T]) -> T:
+        """Return the result of `read`, which is called only once for all the changes that share this commit."""
+        results = self.beside(self.scope)._results
+        if name not in results:
+            results[name] = read()
+        result: T = results[name]
+        return result
 
     def require_own_commit(self) -> None:
         """Declare that the change cannot share a commit. An `Overlay` raises Ungrouped; this class does nothing."""

@@ -37,7 +37,7 @@ and the object key or id that an index row points to.
       i <key> <version id>              the version's sequence
       q <sequence>                      the version's key
       d <sequence>                      the version's inline bytes
-      u <upload id>                     an upload
+      u <upload id>                     an upload; while it is open, with the size of its parts
       w <key> <created> <upload id>     open uploads in listing order
       t <created> <upload id>           open uploads by age
       p <upload id> <number>            a part
@@ -53,7 +53,8 @@ and the object key or id that an index row points to.
       k <hour> <token>                  a client's idempotency token for a rename, with the result
       U <user id> <shard>               a user's usage counters for this bucket: bytes, objects and versions
                                         (an empty user id stands for the whole bucket)
-      C <user id>                       a quota claim: the most that this user may store here (quotas.py)
+      C <user id>                       a quota claim: the most that this user may store here (quotas.py);
+                                        a new part rewrites it, and the row of the empty user id, as a guard
       L                                 the number and time of the last change in the outbox
       o <number>                        one change in the outbox
       A                                 present only while the catalogue lists this bucket as active

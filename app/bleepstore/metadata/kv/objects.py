@@ -139,7 +139,7 @@ class Objects(KeyedQuotas):
         history.add(version, new.content.inline)
         self._refer(version.content, None if is_registered else row.bucket.id, counts)
         self._count(tx, row.bucket, counts, new.created_ms if new.replaces is None else new.replaces.now_ms)
-        self._charge(tx, row, history.tally, enforces=not version.is_delete_marker)
+        self._charge(tx, row, history.tally, enforces=not version.is_delete_marker, completes=upload is not None)
         if upload and new.completes:
             self._close(tx, upload, new, version, versioning)
             if self._has_unlisted(tx, new):

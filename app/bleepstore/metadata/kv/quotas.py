@@ -11,6 +11,11 @@ claim or in the counters. The comments in `_admits_for_user` explain the steps.
 Claims are slightly larger than needed, so most writes that are far from the limit can reuse an existing claim. Near the
 limit, a write may have to revoke the user's claims in other buckets.
 
+Unfinished uploads have no counter. A check reads them (upload_usage.py) after the counters and the claim, and adds the
+bytes that they reserve. Only two kinds of commit can raise those bytes, and both make the check's commit fail: one that
+removes the version that an upload would replace changes the counters, and one that adds a part rewrites the claim. For
+this purpose alone, the bucket has a claim of its own, under the user id EVERYBODY.
+
 Claims are stored under the key prefix `C`, and users' limits under the prefix `l` (see layout.py).
 """
 
@@ -20,12 +25,12 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple, NoReturn
 
 from bleepstore.domain import quotas
-from bleepstore.domain.quotas import LIMIT_MAX, NO_LIMITS, Limits, Quota
-from bleepstore.domain.types import Bucket
+from bleepstore.domain.quotas import LIMIT_MAX, NO_LIMITS, Growth, Limits, Quota
+from bleepstore.domain.types import Bucket, Upload
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.rows import BucketRow, dump, load
-from bleepstore.metadata.kv.usage import Counters, add_to_counters, read_counters
+from bleepstore.metadata.kv.usage import Counters, add_to_counters, claim_key, read_counters
 from bleepstore.metadata.kv.usage_delta import EVERYBODY, NOTHING, Tally, Used, total
 
 HEADROOM_DIVISOR: Final = 256  # a new claim includes headroom of limit / HEADROOM_DIVISOR
@@ -47,12 +52,15 @@ class OtherBucket(NamedTuple):
 
     A claim is the part of the user's quota that is reserved for one bucket. The field `tx` is the transaction that read
     the claim. If the claim has to be revoked, the same transaction deletes it.
+
+    `used` includes the reserved bytes. Unless `is_exact` is set, it may be too high.
     """
 
     bucket_id: int
     tx: Transaction
     claim: Claim
     used: Used
+    is_exact: bool
 
     @property
     def at_most(self) -> Used:
@@ -61,19 +69,49 @@ class OtherBucket(NamedTuple):
 
 class KeyedQuotas(Counters):
     def bucket_quota(self, bucket: Bucket) -> Quota:
-        return Quota(*quotas.limits_of(bucket), *self._used(bucket.id, EVERYBODY).limited)
+        return self._retried(lambda: self._quota([bucket.id], EVERYBODY, quotas.limits_of(bucket)))
 
     def user_quota(self, user_id: str) -> Quota:
-        used = total(*(self._used_by(user_id, bucket_id) for bucket_id in self._buckets_of(user_id)))
-        return Quota(*_limits_of(self._in(layout.QUOTAS), user_id), *used.limited)
+        return self._retried(lambda: self._quota(self._buckets_of(user_id), user_id, self.user_limits(user_id)))
+
+    def user_limits(self, user_id: str) -> Limits:
+        return _limits_of(self._in(layout.QUOTAS), user_id)
+
+    def quota_after(self, growth: Growth, user_id: str | None) -> Quota:
+        return self._retried(lambda: self._quota_after(growth, user_id or EVERYBODY))
+
+    def _quota_after(self, growth: Growth, user_id: str) -> Quota:
+        if user_id == EVERYBODY:
+            return self._quota([growth.bucket.id], user_id, quotas.limits_of(growth.bucket), growth)
+        return self._quota({growth.bucket.id, *self._buckets_of(user_id)}, user_id, self.user_limits(user_id), growth)
+
+    def _quota(self, bucket_ids: Iterable[int], user_id: str, limits: Limits, growth: Growth | None = None) -> Quota:
+        used, count, reserved_bytes = NOTHING, 0, 0
+        for id_ in bucket_ids:
+            used = total(used, self._used(id_, user_id) if user_id == EVERYBODY else self._used_by(user_id, id_))
+            uploads = [] if limits.max_bytes is None else self._open_uploads(id_, user_id)
+            if uploads and self._live_bucket(id_) is not None:
+                count += len(uploads)
+                reserved_bytes += self._reserved(id_, user_id, uploads, growth)
+        return Quota(*limits, *used.limited, count, reserved_bytes)
 
     def limit_user(self, user_id: str, limits: Limits) -> None:
         tx = self._in(layout.QUOTAS)
         tx.put(limits_key(user_id), dump(limits))
         self._retried(tx.commit)
 
-    def _charge(self, tx: Transaction, row: BucketRow, *tallies: Tally, enforces: bool = True) -> None:
+    def _charge(
+        self,
+        tx: Transaction,
+        row: BucketRow,
+        *tallies: Tally,
+        enforces: bool = True,
+        completes: bool = False,
+        own_upload: str = "",
+    ) -> None:
         """Update the usage counters in `tx`. If `enforces` is set, first check that the quotas allow the change.
+
+        The check counts no unfinished upload if the change `completes` one, and otherwise all but `own_upload`.
 
         Raises: QuotaExceeded, Conflict.
         """
@@ -81,71 +119,138 @@ class KeyedQuotas(Counters):
         for tally in tallies:
             for user_id, change in tally.changes.items():
                 totals[user_id] = total(totals.get(user_id, NOTHING), change)
-        for user_id, change in totals.items():
-            if enforces and max(change.limited) > 0 and not self._admits(tx, row.bucket, user_id, change):
-                tx.confirm()
-                raise quotas.error_for(None if user_id == EVERYBODY else user_id)
+        for user_id, change in totals.items() if enforces else ():
+            if max(change.limited) <= 0 or (limits := self._limits_in(tx, row.bucket, user_id)) == NO_LIMITS:
+                continue
+            counts_uploads = limits.max_bytes is not None and change.size_bytes > 0 and not completes
+            if not self._admits(tx, row.bucket.id, user_id, limits, change, own_upload if counts_uploads else None):
+                _reject(tx, user_id)
         for tally in tallies:
             add_to_counters(tx, tally)
 
-    def _admits(self, tx: Transaction, bucket: Bucket, user_id: str, change: Used) -> bool:
-        """Return whether a quota allows a change in usage.
+    def _reserve_part(self, tx: Transaction, upload: Upload, growth: Growth) -> None:
+        """Check that the quotas allow an upload to grow, and guard that against concurrent writes.
 
-        This checks the bucket's quota if `user_id` is EVERYBODY, and otherwise the user's quota.
-        Raises: Conflict if the write must be retried.
+        Raises: QuotaExceeded, Conflict.
         """
+        writer = quotas.counted(upload.writer, upload.owner_id)
+        for user_id in (EVERYBODY,) if writer is None else (EVERYBODY, writer):
+            limits = self._limits_in(tx, growth.bucket, user_id)
+            if limits.max_bytes is not None and growth.size_bytes > 0:
+                if not self._admits_part(tx, user_id, limits, growth):
+                    _reject(tx, user_id)
+                tx.put(claim_key(user_id), dump(_claim_in(tx, user_id)))
+
+    def _limits_in(self, tx: Transaction, bucket: Bucket, user_id: str) -> Limits:
+        """Return the limits of a user who is about to write to a bucket, or the bucket's own for EVERYBODY."""
         if user_id == EVERYBODY:
-            limits = quotas.limits_of(bucket)
-            return limits == NO_LIMITS or quotas.admits(limits, read_counters(tx, user_id).limited, change.limited)
+            return quotas.limits_of(bucket)
         self._register_writer(user_id, bucket.id)
-        limits = _limits_of(tx.beside(layout.QUOTAS), user_id)
-        return limits == NO_LIMITS or self._admits_for_user(tx, bucket.id, user_id, limits, change)
+        return _limits_of(tx.beside(layout.QUOTAS), user_id)
 
-    def _admits_for_user(self, tx: Transaction, bucket_id: int, user_id: str, limits: Limits, change: Used) -> bool:
-        """Return whether a user's quota, which spans all their buckets, allows a change in usage.
+    def _admits(
+        self, tx: Transaction, bucket_id: int, user_id: str, limits: Limits, change: Used, but: str | None
+    ) -> bool:
+        """Return whether a user's quota, or the bucket's for EVERYBODY, allows a change in usage.
+
+        The unfinished uploads count, except for the one with the id `but`. None counts if `but` is None.
 
         Raises: Conflict if the write must be retried.
         """
-        tx.require_own_commit()  # claims take several commits, and reads in other buckets
-        here = read_counters(tx, user_id)
+        if user_id != EVERYBODY:
+            tx.require_own_commit()  # claims take several commits, and reads in other buckets
+        here, uploads = read_counters(tx, user_id), []
+        if but is not None:
+            tx.get(claim_key(user_id))
+            found = tx.once(f"uploads of {user_id}", lambda: self._open_uploads(bucket_id, user_id))
+            uploads = [(upload, size_bytes) for upload, size_bytes in found if upload.upload_id != but]
+        if user_id == EVERYBODY:
+            at_most = total(here, Used(sum(size_bytes for _, size_bytes in uploads)))
+            if quotas.admits(limits, at_most.limited, change.limited):
+                return True
+            tx.require_own_commit()  # earlier members of a group may have changed what the uploads would replace
+        here = total(here, Used(self._reserved(bucket_id, user_id, uploads)))
+        if user_id == EVERYBODY:
+            return quotas.admits(limits, here.limited, change.limited)
+        return self._admits_for_user(tx, bucket_id, user_id, limits, here, change, counts_uploads=but is not None)
+
+    def _admits_part(self, tx: Transaction, user_id: str, limits: Limits, growth: Growth) -> bool:
+        bucket_id, here = growth.bucket.id, read_counters(tx, user_id)
+        tx.get(claim_key(user_id))
+        reserved_bytes = self._reserved(bucket_id, user_id, self._open_uploads(bucket_id, user_id), growth)
+        if user_id == EVERYBODY:
+            return quotas.admits_parts(Quota(*limits, *here.limited, reserved_bytes=reserved_bytes))
+        if not reserved_bytes:  # the usage in this bucket stays as it is, so the part needs no claim
+            return quotas.admits_parts(self._quota_after(growth, user_id))
+        return self._admits_for_user(tx, bucket_id, user_id, limits, here, Used(reserved_bytes), counts_uploads=True)
+
+    def _admits_for_user(
+        self,
+        tx: Transaction,
+        bucket_id: int,
+        user_id: str,
+        limits: Limits,
+        here: Used,
+        change: Used,
+        *,
+        counts_uploads: bool,
+    ) -> bool:
+        """Return whether a user's quota, which spans all their buckets, allows a change to their usage `here`.
+
+        Raises: Conflict if the write must be retried.
+        """
 
         def fits(elsewhere: Iterable[Used]) -> bool:
             return quotas.admits(limits, total(here, *elsewhere).limited, change.limited)
 
+        def read_others() -> list[OtherBucket] | None:
+            """Return the other buckets, or None if the change does not fit beside them."""
+            ids = (id_ for id_ in self._buckets_of(user_id) if id_ != bucket_id)
+            others = [self._other_bucket(user_id, id_, counts_uploads) for id_ in ids]
+            if fits(each.used for each in others):
+                return others
+            if not all(each.is_exact for each in others):
+                raise Conflict
+            return None
+
         # Ensure that the claim in this bucket is large enough. The commit will fail if that claim changes.
         claim, needed = _claim_in(tx, user_id), total(here, change)
         if not claim.covers(needed):
-            if not fits(each.used for each in self._other_buckets(user_id, bucket_id)):
+            if read_others() is None:
                 return False
             self._replace_claim(tx, user_id, _new_claim(needed, limits, self._clock_ms()))
-        others = self._other_buckets(user_id, bucket_id)
-        if not fits(each.used for each in others):
+        if (others := read_others()) is None:
             if claim.waiting_since_ms != NOT_WAITING:
                 # Withdraw the claim, so that other writers do not wait for this rejected write.
                 self._replace_claim(tx, user_id, Claim())
             return False
         # The write can commit at once if it would fit even with the other buckets filled up to their claims. Otherwise,
-        # revoke those claims so that writes in progress there cannot commit, and check the limit against the counters
+        # revoke those claims so that writes in progress there cannot commit, and check the limit against the usage
         # alone.
         if not fits(each.at_most for each in others):
             self._revoke(user_id, others, (claim.waiting_since_ms, bucket_id))
-            if not fits(self._used(each.bucket_id, user_id) for each in others):
+            if not fits(self._taken(user_id, each.bucket_id, counts_uploads)[0] for each in others):
                 raise Conflict  # a claim was used before it could be revoked
         if claim.waiting_since_ms != NOT_WAITING:
-            tx.put(_claim_key(user_id), dump(claim._replace(waiting_since_ms=NOT_WAITING)))
+            tx.put(claim_key(user_id), dump(claim._replace(waiting_since_ms=NOT_WAITING)))
         return True
 
-    def _other_buckets(self, user_id: str, except_for: int) -> list[OtherBucket]:
-        """Return a user's usage and reserved quota (claim) in each bucket they have written to, except `except_for`."""
-        others = []
-        for bucket_id in self._buckets_of(user_id):
-            if bucket_id != except_for:
-                tx = self._in(layout.bucket_scope(bucket_id))
-                # Read the claim before the counters. If the claim is gone, the counters include every write that it
-                # allowed.
-                claim = _claim_in(tx, user_id)
-                others.append(OtherBucket(bucket_id, tx, claim, self._used_by(user_id, bucket_id)))
-        return others
+    def _other_bucket(self, user_id: str, bucket_id: int, counts_uploads: bool) -> OtherBucket:
+        tx = self._in(layout.bucket_scope(bucket_id))
+        # Read the claim before the usage. If the claim is gone, the usage includes every write that it allowed.
+        claim = _claim_in(tx, user_id)
+        return OtherBucket(bucket_id, tx, claim, *self._taken(user_id, bucket_id, counts_uploads))
+
+    def _taken(self, user_id: str, bucket_id: int, counts_uploads: bool) -> tuple[Used, bool]:
+        """Return an upper bound of a user's usage in another bucket, with the reserved bytes, and whether it is exact."""
+        before = self._used_by(user_id, bucket_id)
+        if not counts_uploads:
+            return before, True
+        # Meanwhile, completing an upload turns reserved bytes into counted ones, and a delete can do the opposite.
+        reserved_bytes = self._reserved(bucket_id, user_id, self._open_uploads(bucket_id, user_id))
+        after = self._used(bucket_id, user_id)
+        used = after._replace(size_bytes=max(before.size_bytes, after.size_bytes) + reserved_bytes)
+        return used, before.size_bytes == after.size_bytes or not reserved_bytes
 
     def _replace_claim(self, tx: Transaction, user_id: str, claim: Claim) -> NoReturn:
         """Change how much of the user's quota is reserved for this bucket, and raise Conflict to retry the write.
@@ -154,7 +259,7 @@ class KeyedQuotas(Counters):
         then sees that reservation.
         """
         tx.discard_writes()
-        tx.put(_claim_key(user_id), dump(claim))
+        tx.put(claim_key(user_id), dump(claim))
         tx.commit()
         raise Conflict
 
@@ -168,18 +273,23 @@ class KeyedQuotas(Counters):
         """
         # A claim is waiting from its creation until the first write commits under it. Choosing the oldest waiting claim
         # is the only part of quota enforcement that depends on clocks.
-        for bucket_id, _, claim, _ in others:
+        for bucket_id, _, claim, *_ in others:
             is_alive = abs(self._clock_ms() - claim.waiting_since_ms) < CLAIM_TIMEOUT_MS
             if is_alive and (claim.waiting_since_ms, bucket_id) < rank:
                 raise Conflict
         for other in others:
             if other.claim != Claim():
-                other.tx.delete(_claim_key(user_id))
+                other.tx.delete(claim_key(user_id))
                 other.tx.commit()
 
 
 def limits_key(user_id: str) -> bytes:
     return layout.LIMITS + user_id.encode()
+
+
+def _reject(tx: Transaction, user_id: str) -> NoReturn:
+    tx.confirm()
+    raise quotas.error_for(None if user_id == EVERYBODY else user_id)
 
 
 def _limits_of(tx: Transaction, user_id: str) -> Limits:
@@ -193,9 +303,5 @@ def _new_claim(needed: Used, limits: Limits, now_ms: int) -> Claim:
 
 
 def _claim_in(tx: Transaction, user_id: str) -> Claim:
-    value = tx.get(_claim_key(user_id))
+    value = tx.get(claim_key(user_id))
     return Claim() if value is None else Claim(*load(value))
-
-
-def _claim_key(user_id: str) -> bytes:
-    return layout.CLAIM + user_id.encode()

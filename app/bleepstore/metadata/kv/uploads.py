@@ -13,11 +13,12 @@ from heapq import merge
 from itertools import islice
 
 from bleepstore.domain.errors import NoSuchUpload
+from bleepstore.domain.quotas import Growth, counted
 from bleepstore.domain.types import Part, Upload, UploadState
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.key_rows import check_writable
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
+from bleepstore.metadata.kv.quotas import KeyedQuotas
 from bleepstore.metadata.kv.rows import (
     UploadRow,
     dump_part,
@@ -29,7 +30,7 @@ from bleepstore.metadata.kv.rows import (
 )
 
 
-class Uploads(KeyValueBase):
+class Uploads(KeyedQuotas):
     def create_upload(self, upload: Upload, op_id: str) -> None:
         def attempt() -> None:
             tx, row = self._change_in(upload.bucket)
@@ -38,7 +39,9 @@ class Uploads(KeyValueBase):
             if tx.get(key) is not None:
                 return  # each request generates its own upload id, so this must be a retry
             self._register(layout.upload_content(upload.upload_id), row.bucket.id, home=row.bucket.id)
-            tx.put(key, dump_upload(UploadRow(upload)))
+            if (writer := counted(upload.writer, upload.owner_id)) is not None:
+                self._register_writer(writer, row.bucket.id)
+            tx.put(key, dump_upload(UploadRow(upload, size_bytes=0)))
             for index in layout.open_upload(upload.key, upload.created_ms, upload.upload_id):
                 tx.put(index, upload.upload_id.encode())
             self._log(tx, row, op_id, "create_upload", upload.key)
@@ -68,19 +71,29 @@ class Uploads(KeyValueBase):
         return any(self._ref_count(holder, content).count for holder in self._content(content).holders)
 
     def put_part(self, bucket: str, key: str, upload_id: str, part: Part, op_id: str) -> None:
+        self._put_part(bucket, key, upload_id, part, op_id, is_checked=True)
+
+    def put_stored_part(self, bucket: str, key: str, upload_id: str, part: Part, op_id: str) -> None:
+        self._put_part(bucket, key, upload_id, part, op_id, is_checked=False)
+
+    def _put_part(self, bucket: str, key: str, upload_id: str, part: Part, op_id: str, *, is_checked: bool) -> None:
         def attempt() -> None:
             tx, row = self._change_in(bucket)
-            upload = read_open_upload(tx, bucket, key, upload_id)
+            stored = _open_row(tx, bucket, key, upload_id)
+            upload = stored.upload
             row_key, content = layout.part(upload_id, part.number), layout.blob_content(part.blob)
-            old = tx.get(row_key)
+            old = load_part(value) if (value := tx.get(row_key)) else None
+            more_bytes = part.size_bytes - (old.size_bytes if old else 0)
+            self._reserve_part(tx, upload, Growth(row.bucket, key, more_bytes if is_checked else 0))
             self._register(content, row.bucket.id)
             counts = Counter({content: 1})
             if old is not None:
-                counts[layout.blob_content(load_part(old).blob)] -= 1
+                counts[layout.blob_content(old.blob)] -= 1
             self._count(tx, row.bucket, counts, part.modified_ms)
             tx.put(row_key, dump_part(part))
             changed = dataclasses.replace(upload, revision=upload.revision + 1)
-            tx.put(layout.UPLOAD + upload_id.encode(), dump_upload(UploadRow(changed)))
+            size_bytes = self._size_of(tx.scope, stored) + more_bytes
+            tx.put(layout.UPLOAD + upload_id.encode(), dump_upload(UploadRow(changed, size_bytes=size_bytes)))
             self._log(tx, row, op_id, "put_part", key)
             tx.commit()
 
@@ -148,8 +161,12 @@ class Uploads(KeyValueBase):
 
 
 def read_open_upload(tx: Transaction, bucket: str, key: str, upload_id: str) -> Upload:
+    return _open_row(tx, bucket, key, upload_id).upload
+
+
+def _open_row(tx: Transaction, bucket: str, key: str, upload_id: str) -> UploadRow:
     value = tx.get(layout.UPLOAD + upload_id.encode())
     row = load_upload(value, bucket) if value else None
     if row is None or row.is_aborted or row.upload.key != key or row.upload.state is not UploadState.OPEN:
         raise NoSuchUpload(UploadId=upload_id)
-    return row.upload
+    return row

@@ -15,15 +15,16 @@ Counter rows have the key prefix "U", and index rows have "w". See layout.py for
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import pairwise
 from typing import Any, Final
 
 from bleepstore.domain import quotas
-from bleepstore.domain.types import BucketUsage, NewVersion, Usage
+from bleepstore.domain.types import Bucket, BucketUsage, NewVersion, Usage
 from bleepstore.metadata.base import MetadataStore
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.rows import dump, load, load_version
+from bleepstore.metadata.kv.upload_usage import UploadUsage
 from bleepstore.metadata.kv.usage_delta import EVERYBODY, NOTHING, SHARDS, Tally, Used, total
 from bleepstore.metadata.kv.verify import Suspicion
 
@@ -32,7 +33,7 @@ WRITERS_MAX: Final = 10_000  # (user, bucket) pairs that a process caches
 COUNTED_NOTE: Final = "usage"
 
 
-class Counters(KeyValueBase, MetadataStore):
+class Counters(UploadUsage, MetadataStore):
     def __init__(self, *args: Any, **named: Any) -> None:
         super().__init__(*args, **named)
         # Cache of the (user id, bucket id) pairs that `_register_writer` has stored. They stay valid until the bucket
@@ -46,14 +47,23 @@ class Counters(KeyValueBase, MetadataStore):
         snapshot.
         """
         found = [each for bucket_id in self._scope_ids() if (each := self._usage_of(bucket_id)) is not None]
-        buckets = sorted((each for each, _ in found), key=lambda each: (-each.size_bytes, each.bucket))
+        buckets = sorted(found, key=lambda each: (-each.size_bytes - each.upload_bytes, each.bucket))
         return Usage(
             buckets=len(buckets),
-            uploads_open=sum(uploads for _, uploads in found),
+            uploads_open=sum(each.uploads for each in buckets),
             objects=sum(each.objects for each in buckets),
             versions=sum(each.versions for each in buckets),
             size_bytes=sum(each.size_bytes for each in buckets),
             largest=tuple(buckets[:largest]),
+            upload_bytes=sum(each.upload_bytes for each in buckets),
+        )
+
+    def noncurrent_bytes(self, bucket: Bucket) -> int:
+        rows = self._under(layout.bucket_scope(bucket.id), layout.VERSION)
+        return sum(
+            load_version(entry.value, "", is_current=False).size_bytes
+            for (previous, _), (row_key, entry) in pairwise(rows)
+            if row_key[:-8] == previous[:-8]  # the newest version of a key comes first
         )
 
     def migrate(self) -> None:
@@ -71,14 +81,13 @@ class Counters(KeyValueBase, MetadataStore):
         finally:
             self._keyspace.close()
 
-    def _usage_of(self, bucket_id: int) -> tuple[BucketUsage, int] | None:
-        """Return a bucket's usage and the number of its open uploads, or None for a deleted bucket."""
-        scope = layout.bucket_scope(bucket_id)
+    def _usage_of(self, bucket_id: int) -> BucketUsage | None:
+        """Return a bucket's usage, or None for a deleted bucket."""
         if (bucket := self._live_bucket(bucket_id)) is None:
             return None
         used, limits = self._used(bucket_id, EVERYBODY), quotas.limits_of(bucket)
-        uploads = sum(1 for _ in self._under(scope, layout.OPEN_BY_KEY))
-        return BucketUsage(bucket.name, used.objects, used.versions, used.size_bytes, *limits), uploads
+        sizes = [size_bytes for _, size_bytes in self._open_uploads(bucket_id, EVERYBODY)]
+        return BucketUsage(bucket.name, used.objects, used.versions, used.size_bytes, *limits, len(sizes), sum(sizes))
 
     def _used(self, bucket_id: int, user_id: str) -> Used:
         rows = self._under(layout.bucket_scope(bucket_id), layout.USED + layout.ended(user_id))
@@ -175,7 +184,7 @@ def read_counters(tx: Transaction, user_id: str) -> Used:
     If another writer changes that usage before `tx` commits, the commit of `tx` fails.
     """
     row_keys = [counter_key(user_id, shard) for shard in range(SHARDS)]
-    tx.read_ahead(*row_keys)
+    tx.read_ahead(*row_keys, claim_key(user_id))
     return total(*(_load(tx.get(row_key)) for row_key in row_keys))
 
 
@@ -187,6 +196,10 @@ def add_to_counters(tx: Transaction, tally: Tally) -> None:
 
 def counter_key(user_id: str, shard: int) -> bytes:
     return layout.USED + layout.ended(user_id) + bytes([shard])
+
+
+def claim_key(user_id: str) -> bytes:
+    return layout.CLAIM + user_id.encode()
 
 
 def _load(value: bytes | None) -> Used:

@@ -12,7 +12,15 @@ from itertools import islice
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.key_rows import content_of
 from bleepstore.metadata.kv.keyspace import Entry, Keyspace
-from bleepstore.metadata.kv.rows import ContentRow, load, load_content, load_part, load_ref_count, load_version
+from bleepstore.metadata.kv.rows import (
+    ContentRow,
+    load,
+    load_content,
+    load_part,
+    load_ref_count,
+    load_upload,
+    load_version,
+)
 
 PAGE = 1_000
 PROBLEMS_MAX = 1_000  # per bucket
@@ -84,11 +92,18 @@ class _Verification:
                     yield f"{version.key!r} has a current version that is not among its versions", entry.token
 
     def _parts(self) -> Iterator[Suspicion]:
+        sizes = Counter[str]()
         for row_key, entry in self._rows(layout.PART):
             upload_id, _ = layout.split_text(row_key[1:])
+            sizes[upload_id] += load_part(entry.value).size_bytes
             self._counts[layout.blob_content(load_part(entry.value).blob)] += 1
             if not self._has(layout.UPLOAD + upload_id.encode()):
                 yield f"part {load_part(entry.value).number} of upload {upload_id} has no upload", entry.token
+        for _, index in self._rows(layout.OPEN_BY_KEY):
+            if (stored := self._keyspace.get(self._scope, layout.UPLOAD + index.value)) is not None:
+                upload_id, size_bytes = index.value.decode(), load_upload(stored.value, "").size_bytes
+                if size_bytes not in (None, sizes[upload_id]):
+                    yield f"upload {upload_id} counts {size_bytes} bytes", stored.token
 
     def _ref_counts(self) -> Iterator[Suspicion]:
         for row_key, entry in self._rows(layout.REF_COUNT):

@@ -16,6 +16,7 @@ from typing import Final
 
 from bleepstore.metadata.sql.mutation import Step
 from bleepstore.metadata.sql.schema import COUNTED_WRITER, LISTED, ROOT_ID
+from bleepstore.metadata.sql.upload_usage import reserved
 
 # The changes in usage from rows that are deleted, superseded or promoted, as (objects, size_bytes, user_id). Their sum
 # over all users is the change in the bucket's usage.
@@ -58,15 +59,17 @@ def exceeds(used: str, max_bytes: str, max_objects: str) -> str:
     """
 
 
-def _quota_steps(added: str = "", anticipated: str = "") -> tuple[Step, ...]:
+def _quota_steps(added: str = "", anticipated: str = "", completes: str = "0") -> tuple[Step, ...]:
     """Return the SQL steps that check quotas and update the users' usage counters for one write.
 
-    Both parameters are SQL fragments:
+    The parameters are SQL fragments:
 
     * `added` selects the usage of the new version.
     * `anticipated` selects changes in usage that a follow-up write will make. For example, a rename first writes the
       new key and then deletes the old one. The quota check includes these changes, but the counters do not include them
       yet.
+    * `completes` is true if the write completes an upload. That only turns reserved bytes into a version, so the
+      unfinished uploads are not counted.
     """
     changes = _OLD_ROWS + added
     count = Step(
@@ -82,6 +85,11 @@ def _quota_steps(added: str = "", anticipated: str = "") -> tuple[Step, ...]:
     if not added:
         return (count,)  # a mutation that only deletes is never rejected
     checked = changes + anticipated
+
+    def room(max_bytes: str, **whose: str) -> str:
+        uploads = reserved(**whose, growth=None, but=":upload_id")  # an append has an open upload of its own
+        return f"CASE WHEN {max_bytes} IS NULL OR {completes} THEN {max_bytes} ELSE {max_bytes} - {uploads} END"
+
     return (
         Step(
             f"""
@@ -89,7 +97,7 @@ def _quota_steps(added: str = "", anticipated: str = "") -> tuple[Step, ...]:
                 SELECT 1 FROM bucket_documents AS quota JOIN bucket_usage AS used ON used.bucket_id = quota.bucket_id
                 JOIN (SELECT sum(objects) AS objects, sum(size_bytes) AS size_bytes FROM ({checked})) AS more
                 WHERE quota.bucket_id = plan.bucket_id AND quota.kind = 'quota'
-                    AND {exceeds("used", "(quota.body ->> 0)", "(quota.body ->> 1)")})
+                    AND {exceeds("used", room("(quota.body ->> 0)", bucket_id="quota.bucket_id"), "(quota.body ->> 1)")})
             """,  # noqa: S608 - constants
             "is_counted",
         ),
@@ -100,7 +108,7 @@ def _quota_steps(added: str = "", anticipated: str = "") -> tuple[Step, ...]:
                     SELECT user_id, sum(objects) AS objects, sum(size_bytes) AS size_bytes FROM ({checked})
                     WHERE user_id IS NOT NULL GROUP BY user_id
                 ) AS more JOIN user_usage AS used ON used.user_id = more.user_id
-                WHERE {exceeds("used", "used.max_bytes", "used.max_objects")})
+                WHERE {exceeds("used", room("used.max_bytes", user_id="used.user_id"), "used.max_objects")})
             """,  # noqa: S608 - constants
             "is_counted",
         ),
@@ -108,11 +116,13 @@ def _quota_steps(added: str = "", anticipated: str = "") -> tuple[Step, ...]:
     )
 
 
+_COMPLETES: Final = ":revision IS NOT NULL"
 COUNT_REMOVED: Final = _quota_steps()
-COUNT_PUBLISHED: Final = _quota_steps(_new_version(":size_bytes", _WRITER))
+COUNT_PUBLISHED: Final = _quota_steps(_new_version(":size_bytes", _WRITER), completes=_COMPLETES)
 # A replica is a current object unless it is a delete marker, or goes below newer versions (`plan.target`).
 COUNT_REPLICA: Final = _quota_steps(
-    f" UNION ALL SELECT target IS NULL AND NOT :is_marker, :size_bytes, {_WRITER} FROM plan"  # noqa: S608 - constants
+    f" UNION ALL SELECT target IS NULL AND NOT :is_marker, :size_bytes, {_WRITER} FROM plan",  # noqa: S608 - constants
+    completes=_COMPLETES,
 )
 # Has the effect of COUNT_PUBLISHED if no quota applies and no row is deleted.
 COUNT_UNLIMITED: Final = tuple(
@@ -133,6 +143,33 @@ COUNT_UNLIMITED: Final = tuple(
 )
 COUNT_APPENDED: Final = _quota_steps(_new_version(":size_bytes", _APPENDER))
 COUNT_RENAMED: Final = _quota_steps(_new_version("source.size_bytes", _SOURCE_WRITER), _SOURCE_REMOVED)
+
+# The bytes that a part adds to its upload. They are negative if it replaces a larger part.
+PART_GROWTH: Final = (
+    "(:size_bytes - ifnull((SELECT size_bytes FROM parts WHERE upload_id = :upload_id AND number = :number), 0))"
+)
+_GROWTH: Final = ("plan.bucket_id", PART_GROWTH)
+# The SQL form of `admits_parts` in domain/quotas.py: the reserved bytes must be 0, or fit into the room that is left.
+CHECK_PART: Final = (
+    Step(
+        f"""
+        UPDATE plan SET refusal = 'bucket_quota' WHERE EXISTS (
+            SELECT 1 FROM bucket_documents AS quota JOIN bucket_usage AS used ON used.bucket_id = quota.bucket_id
+            WHERE quota.bucket_id = plan.bucket_id AND quota.kind = 'quota'
+                AND CASE WHEN :is_checked AND quota.body ->> 0 IS NOT NULL AND {PART_GROWTH} > 0 THEN
+                    {reserved(bucket_id="quota.bucket_id", growth=_GROWTH)} > max(0, (quota.body ->> 0) - used.size_bytes) END)
+        """  # noqa: S608 - constants
+    ),
+    Step(
+        f"""
+        UPDATE plan SET refusal = 'user_quota' WHERE EXISTS (
+            SELECT 1 FROM user_usage AS used
+            WHERE used.user_id = (SELECT {COUNTED_WRITER} FROM uploads WHERE upload_id = :upload_id)
+                AND CASE WHEN :is_checked AND used.max_bytes IS NOT NULL AND {PART_GROWTH} > 0 THEN
+                    {reserved(user_id="used.user_id", growth=_GROWTH)} > max(0, used.max_bytes - used.size_bytes) END)
+        """  # noqa: S608 - constants
+    ),
+)
 
 # The rest of this module builds expressions for a plan. `newest_writer` is a column of objects.FOUND.
 _HAS_QUOTA: Final = "EXISTS (SELECT 1 FROM bucket_documents WHERE bucket_id = found.bucket_id AND kind = 'quota')"

@@ -6,7 +6,9 @@ from typing import Final
 
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
 from bleepstore.metadata.sql.objects import read_only_check
+from bleepstore.metadata.sql.quota_steps import CHECK_PART, PART_GROWTH
 from bleepstore.metadata.sql.rows import PART_COLUMNS, UPLOAD_COLUMNS
+from bleepstore.metadata.sql.upload_usage import UPLOAD_BYTES
 
 _ID: Final = f"SELECT bucket.id AS bucket_id FROM {BUCKET}"  # noqa: S608 - constants
 
@@ -51,6 +53,7 @@ PUT_PART: Final = Mutation(
         bucket_id="found.bucket_id",
     ),
     (
+        *CHECK_PART,
         Step(
             """
             INSERT INTO garbage (id, kind, ref, created_ms)
@@ -60,11 +63,13 @@ PUT_PART: Final = Mutation(
         ),
         # CompleteMultipartUpload is rejected if the revision has changed since it validated the part list.
         Step(
-            """
+            f"""
             UPDATE uploads SET revision = revision + 1, parts_count = parts_count + CASE WHEN EXISTS
-                (SELECT 1 FROM parts WHERE upload_id = :upload_id AND number = :number) THEN 0 ELSE 1 END
+                (SELECT 1 FROM parts WHERE upload_id = :upload_id AND number = :number) THEN 0 ELSE 1 END,
+                runs = json_array(revision + 1,
+                    (SELECT {UPLOAD_BYTES} FROM uploads AS upload WHERE upload.upload_id = :upload_id) + {PART_GROWTH})
             WHERE upload_id = :upload_id
-            """
+            """  # noqa: S608 - constants
         ),
         Step(
             """

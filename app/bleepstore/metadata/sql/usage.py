@@ -15,12 +15,14 @@ verify.py recounts the rows and compares the result with the counters.
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Sequence
+from typing import Any, Final
 
 from bleepstore.domain import quotas
 from bleepstore.domain.types import BucketUsage, Usage
 from bleepstore.metadata.sql.mutation import Read, Step
 from bleepstore.metadata.sql.schema import LISTED
+from bleepstore.metadata.sql.upload_usage import UPLOAD_BYTES
 
 _OF_BUCKET: Final = "WHERE bucket_id = (SELECT bucket_id FROM plan)"
 
@@ -88,28 +90,41 @@ ON CONFLICT (user_id) DO UPDATE SET objects = objects + excluded.objects, size_b
 """
 
 # A single statement, so that all counters come from one snapshot. Uploads of deleted buckets are not counted.
-_READ: Final = """
-SELECT '', count(*), COALESCE(sum(objects), 0), COALESCE(sum(versions), 0), COALESCE(sum(size_bytes), 0),
-    (SELECT count(*) FROM uploads WHERE state = 'open' AND bucket_id IN (SELECT id FROM buckets)), NULL
-FROM bucket_usage
+_UPLOADS: Final = f"""
+count(*) AS uploads, ifnull(sum({UPLOAD_BYTES}), 0) AS upload_bytes
+FROM uploads AS upload CROSS JOIN buckets AS home ON home.id = upload.bucket_id WHERE state = 'open'
+"""
+_READ: Final = f"""
+SELECT '', * FROM
+    (SELECT count(*), ifnull(sum(objects), 0), ifnull(sum(versions), 0), ifnull(sum(size_bytes), 0), NULL FROM bucket_usage),
+    (SELECT {_UPLOADS})
 UNION ALL
 SELECT * FROM (
-    SELECT name, 0, objects, versions, size_bytes, 0,
-        (SELECT body FROM bucket_documents WHERE bucket_documents.bucket_id = id AND kind = 'quota')
+    SELECT name, 0, objects, versions, size_bytes,
+        (SELECT body FROM bucket_documents WHERE bucket_documents.bucket_id = id AND kind = 'quota'),
+        ifnull(uploads, 0), ifnull(upload_bytes, 0)
     FROM bucket_usage JOIN buckets ON id = bucket_id
-    ORDER BY size_bytes DESC, name LIMIT :limit
+    LEFT JOIN (SELECT upload.bucket_id AS home_id, {_UPLOADS} GROUP BY upload.bucket_id) ON home_id = id
+    ORDER BY size_bytes + ifnull(upload_bytes, 0) DESC, name LIMIT :limit
 )
-"""
+"""  # noqa: S608 - constants
 
 
 def read_usage(read: Read, largest: int) -> Usage:
     totals, *buckets = read(_READ, {"limit": largest})
-    _, count, objects, versions, size_bytes, uploads, _ = totals
+    _, count, objects, versions, size_bytes, _, uploads, upload_bytes = totals
     return Usage(
         buckets=count,
         uploads_open=uploads,
         objects=objects,
         versions=versions,
         size_bytes=size_bytes,
-        largest=tuple(BucketUsage(row[0], *row[2:5], *(quotas.load(row[6]) if row[6] else ())) for row in buckets),
+        largest=tuple(map(_bucket_usage, buckets)),
+        upload_bytes=upload_bytes,
     )
+
+
+def _bucket_usage(row: Sequence[Any]) -> BucketUsage:
+    name, _, objects, versions, size_bytes, quota, uploads, upload_bytes = row
+    limits = quotas.load(quota) if quota else quotas.NO_LIMITS
+    return BucketUsage(name, objects, versions, size_bytes, *limits, uploads=uploads, upload_bytes=upload_bytes)

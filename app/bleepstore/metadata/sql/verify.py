@@ -10,6 +10,7 @@ from bleepstore.domain.encryption import FRAME_BYTES, TAG_BYTES
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sql.mutation import Read
 from bleepstore.metadata.sql.schema import COUNTED_WRITER, HIDDEN, LISTED
+from bleepstore.metadata.sql.upload_usage import HAS_SIZE, SUM_OF_PARTS
 from bleepstore.util import sqlite_files
 
 DAMAGED: Final = f"The metadata {sqlite_files.DAMAGED}"
@@ -96,6 +97,10 @@ _UNBATCHED: Final = (
     WHERE upload.state = 'open'
         AND upload.parts_count <> (SELECT count(*) FROM parts WHERE parts.upload_id = upload.upload_id) LIMIT :limit
     """,
+    f"""
+    SELECT 'upload ' || upload.upload_id || ' counts ' || (upload.runs ->> 1) || ' bytes' FROM uploads AS upload
+    WHERE upload.state = 'open' AND {HAS_SIZE} AND upload.runs ->> 1 <> {SUM_OF_PARTS} LIMIT :limit
+    """,  # noqa: S608 - constants
     """
     SELECT 'annotation ' || name || ' of version ' || sequence || ' has lost its text' FROM annotations
     WHERE NOT EXISTS (SELECT 1 FROM annotation_payloads WHERE id = payload) LIMIT :limit

@@ -146,7 +146,10 @@ class SqlWrites(MetadataStore):
         self.write(uploads.CREATE_UPLOAD, params.of_upload(upload), op_id)
 
     def put_part(self, bucket: str, key: str, upload_id: str, part: Part, op_id: str) -> None:
-        self.write(uploads.PUT_PART, params.of_part(bucket, key, upload_id, part), op_id)
+        self.write(uploads.PUT_PART, {**params.of_part(bucket, key, upload_id, part), "is_checked": 1}, op_id)
+
+    def put_stored_part(self, bucket: str, key: str, upload_id: str, part: Part, op_id: str) -> None:
+        self.write(uploads.PUT_PART, {**params.of_part(bucket, key, upload_id, part), "is_checked": 0}, op_id)
 
     def abort_upload(self, bucket: str, key: str, upload_id: str, op_id: str, now_ms: int) -> None:
         named: params.Named = {"bucket": bucket, "key": key, "upload_id": upload_id, "now_ms": now_ms}

@@ -53,6 +53,8 @@ def largest_and_rest(usage: Usage) -> Iterator[BucketUsage]:
             usage.objects - sum(each.objects for each in usage.largest),
             usage.versions - sum(each.versions for each in usage.largest),
             usage.size_bytes - sum(each.size_bytes for each in usage.largest),
+            uploads=usage.uploads_open - sum(each.uploads for each in usage.largest),
+            upload_bytes=usage.upload_bytes - sum(each.upload_bytes for each in usage.largest),
         )
 
 
@@ -81,7 +83,9 @@ def _storages_of(config: Config) -> dict[str, Storage]:
     return {"storage": config.storage} | further
 
 
-def usage_gauges(usage: Usage) -> list[Metric]:
+def usage_gauges(usage: Usage, noncurrent_bytes: Mapping[str, int | None] | None = None) -> list[Metric]:
+    """`noncurrent_bytes` has the size of each bucket's noncurrent versions, where it is known."""
+    noncurrent = noncurrent_bytes or {}
     buckets = list(largest_and_rest(usage))
 
     def of_each(name: str, text: str, value: Callable[[BucketUsage], int | None]) -> Metric:
@@ -97,7 +101,11 @@ def usage_gauges(usage: Usage) -> list[Metric]:
             "bucket_versions", "Versions, including current ones but not delete markers", lambda each: each.versions
         ),
         of_each("bucket_bytes", "Bytes of all versions", lambda each: each.size_bytes),
-        of_each("bucket_quota_bytes", "Limit of bucket_bytes, for buckets that have one", lambda each: each.max_bytes),
+        of_each("bucket_noncurrent_versions", "Noncurrent versions", lambda each: each.noncurrent_versions),
+        of_each("bucket_noncurrent_bytes", "Bytes of noncurrent versions", lambda each: noncurrent.get(each.bucket)),
+        of_each("bucket_uploads", "Unfinished multipart uploads", lambda each: each.uploads),
+        of_each("bucket_upload_bytes", "Bytes of unfinished multipart uploads", lambda each: each.upload_bytes),
+        of_each("bucket_quota_bytes", "Limit on bytes, for buckets that have one", lambda each: each.max_bytes),
         of_each(
             "bucket_quota_objects", "Limit of bucket_objects, for buckets that have one", lambda each: each.max_objects
         ),

@@ -113,7 +113,9 @@ def test_every_statement_finds_its_rows_by_an_index(planner: apsw.Connection, na
         scanned = re.match(r"SCAN (\w+)(?! VIRTUAL)", line)
         has_limit = "LIMIT" in statements()[name]
         in_order = " USING " in line and has_limit  # reads only the first rows of an index, in order
-        assert scanned is None or scanned[1] not in LARGE or in_order or _first_row(line, name), plan
+        assert (
+            scanned is None or scanned[1] not in LARGE or in_order or _first_row(line, name) or _by_user(line, name)
+        ), plan
 
 
 @for_each("name", sorted(name for name in statements() if ".listing." in name or ".scans." in name))
@@ -127,6 +129,12 @@ class _Any(dict[str, object]):
 
     def __missing__(self, key: str) -> None:
         return None
+
+
+def _by_user(line: str, name: str) -> bool:
+    """Return whether the scan finds a user's open uploads, which only a user's limit on bytes needs (decision 0108)."""
+    is_checked = "'user_quota'" in statements()[name]
+    return is_checked and re.fullmatch(r"SCAN upload USING INDEX uploads_(listed|stale)", line) is not None
 
 
 def _first_row(line: str, name: str) -> bool:

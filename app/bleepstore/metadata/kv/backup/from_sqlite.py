@@ -168,8 +168,10 @@ class Reader:
             upload = columns.upload("", [*row[:5], UploadState.OPEN.value, *row[6:]] if is_aborted else row)
             home, upload_id = self._id(old_id), upload.upload_id
             scope = layout.bucket_scope(home)
-            yield scope, layout.UPLOAD + upload_id.encode(), rows.dump_upload(UploadRow(upload, is_aborted))
-            for part in map(columns.part, self._read(_PARTS, upload_id)):
+            parts = [columns.part(each) for each in self._read(_PARTS, upload_id)]
+            size_bytes = sum(part.size_bytes for part in parts) if state == UploadState.OPEN.value else None
+            yield scope, layout.UPLOAD + upload_id.encode(), rows.dump_upload(UploadRow(upload, is_aborted, size_bytes))
+            for part in parts:
                 yield scope, layout.part(upload_id, part.number), rows.dump_part(part)
             users = self._read("SELECT bucket_id FROM versions WHERE upload_id = ?", upload_id)
             counts = {id_: RefCount(count) for id_, count in Counter(self._id(each) for (each,) in users).items()}

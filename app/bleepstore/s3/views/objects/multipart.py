@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from functools import partial
 
-from bleepstore.core.buckets import object_lock
+from bleepstore.core.buckets import object_lock, quotas
 from bleepstore.core.objects import copies, multipart as uploads, twin_uploads
 from bleepstore.core.objects.write import Stored
 from bleepstore.domain import ranges
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, NoSuchUpload
 from bleepstore.domain.multipart import replica_id_of
+from bleepstore.domain.quotas import counted
 from bleepstore.domain.types import Checksum, Upload, UploadQuery
 from bleepstore.s3 import slashes, xml
 from bleepstore.s3.access import stored_headers
@@ -47,6 +48,7 @@ UPLOADS_PAGE_MAX = 1000
 @bp.post("/<bucket>/<key:key>", subresource="uploads", action="s3:PutObject")
 def create_multipart_upload(request: S3Request) -> S3Response:
     new = new_object(request)
+    quotas.require_room_for_upload(request.store, request.bucket, counted(new.writer, new.owner_id))
     upload = uploads.create_upload(
         request.store,
         new,
@@ -66,6 +68,7 @@ def create_multipart_upload(request: S3Request) -> S3Response:
 def upload_part(request: S3Request) -> S3Response:
     number = part_number(request.query.get("partNumber") or "")
     upload = uploads.require_open(_upload(request))
+    quotas.require_room_for_part(request.store, request.bucket, upload, number, request.payload.size_bytes)
     part, declared = uploads.upload_part(request.store, upload, number, request.payload, key_of(request, upload))
     headers = [("ETag", f'"{part.etag}"'), *checksum_headers(declared or part.checksum, with_type=False)]
     return S3Response(200, [*headers, *written_headers(request, upload)])
@@ -85,6 +88,7 @@ def upload_part_copy(request: S3Request) -> S3Response:
         start, length = span.start, span.length
     data_key, source_key = key_of(request, upload), key_of(request, source, SOURCE_CUSTOMER)
     upload = twin_uploads.for_part_from(request.store, upload, source)
+    quotas.require_room_for_part(request.store, request.bucket, upload, number, length)
     data_key = data_key or key_of(request, upload)
     payload = copies.SourcePayload(request.store, source, start, length, source_key)
     try:

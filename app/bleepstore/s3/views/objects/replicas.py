@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from bleepstore.auth.authz import resource as access
+from bleepstore.core.buckets import quotas
 from bleepstore.core.encryption.selection import choose_encryption
 from bleepstore.core.objects import multipart, replica_uploads, replicas
 from bleepstore.core.objects.replicas import Ciphertext, Origin
@@ -18,6 +19,7 @@ from bleepstore.domain.encryption import BUCKET_KEY, SSE_C, DataKey, EncryptionS
 from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidRequest, PreconditionFailed, S3NotImplemented
 from bleepstore.domain.multipart import replica_id_of
 from bleepstore.domain.object_lock import Lock
+from bleepstore.domain.quotas import counted
 from bleepstore.domain.types import REPLICA, Upload
 from bleepstore.s3 import xml
 from bleepstore.s3.access import replicas as rights
@@ -102,6 +104,7 @@ def delete_object(request: S3Request) -> S3Response:
 def create_multipart_upload(request: S3Request) -> S3Response:
     version_id = _begin(request)
     new = _new_object(request)
+    quotas.require_room_for_upload(request.store, request.bucket, counted(new.writer, new.owner_id))
     upload = replica_uploads.create_upload(
         request.store,
         request.bucket,
@@ -122,6 +125,7 @@ def upload_part(request: S3Request) -> S3Response:
     if upload.encryption is not None and upload.encryption.kind == SSE_C and source.SEAL in headers:
         part = replica_uploads.upload_ciphertext(request.store, upload, number, request.payload, _ciphertext(request))
     else:
+        quotas.require_room_for_part(request.store, request.bucket, upload, number, request.payload.size_bytes)
         part, _ = multipart.upload_part(request.store, upload, number, request.payload, key_of(request, upload))
     described = [*checksum_headers(part.checksum, with_type=False), *written_headers(request, upload)]
     return S3Response(200, [("ETag", f'"{part.etag}"'), *described])
