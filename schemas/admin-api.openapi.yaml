@@ -1787,24 +1787,26 @@ components:
     StorageStats:
       type: object
       additionalProperties: false
-      required: [buckets, objects, versions, size_bytes, uploads_open, largest]
+      required: [buckets, objects, versions, size_bytes, uploads_open, upload_bytes, largest]
       properties:
         buckets: {type: integer, minimum: 0}
         objects: {type: integer, minimum: 0, description: The number of current objects.}
         versions: {type: integer, minimum: 0, description: "The number of versions, excluding delete markers."}
         size_bytes: {type: integer, minimum: 0, description: The total size of all versions.}
         uploads_open: {type: integer, minimum: 0}
+        upload_bytes: {type: integer, minimum: 0, description: "The size of the parts of unfinished uploads, which is not in size_bytes."}
         largest: {type: array, items: {$ref: '#/components/schemas/BucketUsage'}}
 
     BucketUsage:
       type: object
       additionalProperties: false
-      required: [name, objects, versions, size_bytes]
+      required: [name, objects, versions, size_bytes, upload_bytes]
       properties:
         name: {type: string}
         objects: {type: integer, minimum: 0, description: The number of current objects.}
         versions: {type: integer, minimum: 0, description: "The number of versions, excluding delete markers."}
         size_bytes: {type: integer, minimum: 0, description: The total size of all versions.}
+        upload_bytes: {type: integer, minimum: 0, description: "The size of the parts of unfinished uploads, which is not in size_bytes."}
 
     ClusterStatus:
       type: object
@@ -2245,7 +2247,7 @@ components:
     Bucket:
       type: object
       additionalProperties: false
-      required: [name, owner, owner_id, region, created, versioning, objects, versions, size_bytes, max_bytes, max_objects]
+      required: [name, owner, owner_id, region, created, versioning, objects, versions, size_bytes, noncurrent_versions, noncurrent_bytes, uploads, upload_bytes, max_bytes, max_objects]
       properties:
         name: {type: string}
         owner: {type: string, description: The name of the bucket's owner. Empty if that user is no longer known.}
@@ -2256,6 +2258,10 @@ components:
         objects: {type: integer, minimum: 0, description: The number of current objects.}
         versions: {type: integer, minimum: 0, description: "The number of versions, excluding delete markers."}
         size_bytes: {type: integer, minimum: 0, description: The total size of all versions.}
+        noncurrent_versions: {type: integer, minimum: 0}
+        noncurrent_bytes: {type: [integer, 'null'], minimum: 0, description: "Their part of size_bytes. For a large bucket it can lag behind, and is null until its first sum has finished."}
+        uploads: {type: integer, minimum: 0, description: The number of unfinished multipart uploads.}
+        upload_bytes: {type: integer, minimum: 0, description: "The size of the parts of unfinished uploads, which is not in size_bytes."}
         max_bytes: {type: [integer, 'null'], minimum: 0}
         max_objects: {type: [integer, 'null'], minimum: 0}
         fork_of: {type: string, description: The source of a fork. Other buckets lack these three fields.}
@@ -2564,9 +2570,11 @@ components:
     Quota:
       type: object
       additionalProperties: false
-      required: [max_bytes, max_objects, size_bytes, objects]
+      required: [max_bytes, max_objects, size_bytes, objects, uploads, reserved_bytes]
       properties:
         max_bytes: {type: [integer, 'null'], minimum: 0}
         max_objects: {type: [integer, 'null'], minimum: 0}
         size_bytes: {type: integer, minimum: 0}
         objects: {type: integer, minimum: 0}
+        uploads: {type: [integer, 'null'], minimum: 0, description: The number of unfinished multipart uploads. Null without max_bytes.}
+        reserved_bytes: {type: [integer, 'null'], minimum: 0, description: "What they take from max_bytes, in addition to size_bytes. Null without max_bytes."}

@@ -15,10 +15,12 @@ from bleepstore.admin.call import PAGED, Paging, allowed, call, date
 from bleepstore.admin.fields import Fields
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import crud as buckets, quotas
+from bleepstore.core.buckets.noncurrent import NoncurrentSizes
 from bleepstore.core.mode import Effect
 from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import NoSuchBucket
+from bleepstore.domain.quotas import Quota
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, BucketQuery, BucketUsage
 
@@ -33,21 +35,26 @@ def list_buckets() -> dict[str, Any]:
     query = call().query(*PAGED, "prefix")
     paging = Paging.of(query)
     usage = _usage()
-    return paging.page(
+    page = paging.page(
         "buckets", _all(query.text("prefix") or "", paging.after), lambda bucket: _described(bucket, usage)
     )
+    _add_noncurrent_bytes(page["buckets"], usage)
+    return page
 
 
 @bp.get("/buckets/<bucket>")
 @allowed(Effect.READ, "admin:DataUsageInfo", "admin:GetBucketQuota")
 def get_bucket(bucket: str) -> dict[str, Any]:
-    return _described(lookup.bucket(call().store, bucket), _usage())
+    found, usage = lookup.bucket(call().store, bucket), _usage()
+    described = _described(found, usage)
+    _add_noncurrent_bytes([described], usage)
+    return described
 
 
 @bp.get("/buckets/<bucket>/quota")
 @allowed(Effect.READ, "admin:GetBucketQuota")
 def get_bucket_quota(bucket: str) -> dict[str, Any]:
-    return quotas.bucket_quota(call().store, bucket)._asdict()
+    return _shown(quotas.bucket_quota(call().store, bucket))
 
 
 @bp.put("/buckets/<bucket>/quota")
@@ -55,13 +62,13 @@ def get_bucket_quota(bucket: str) -> dict[str, Any]:
 def set_bucket_quota(bucket: str) -> dict[str, Any]:
     fields = _limits()
     quotas.set_bucket_quota(call().store, bucket, fields.number("max_bytes"), fields.number("max_objects"))
-    return quotas.bucket_quota(call().store, bucket)._asdict()
+    return _shown(quotas.bucket_quota(call().store, bucket))
 
 
 @bp.get("/users/<name>/quota")
 @allowed(Effect.READ, "admin:GetUser")
 def get_user_quota(name: str) -> dict[str, Any]:
-    return quotas.user_quota(call().store, name)._asdict()
+    return _shown(quotas.user_quota(call().store, name))
 
 
 @bp.put("/users/<name>/quota")
@@ -69,7 +76,12 @@ def get_user_quota(name: str) -> dict[str, Any]:
 def set_user_quota(name: str) -> dict[str, Any]:
     fields = _limits()
     quotas.set_user_quota(call().store, name, fields.number("max_bytes"), fields.number("max_objects"))
-    return quotas.user_quota(call().store, name)._asdict()
+    return _shown(quotas.user_quota(call().store, name))
+
+
+def _shown(quota: Quota) -> dict[str, Any]:
+    """Unfinished uploads are counted only under a limit on bytes."""
+    return quota._asdict() | ({"uploads": None, "reserved_bytes": None} if quota.max_bytes is None else {})
 
 
 def _limits() -> Fields:
@@ -106,10 +118,23 @@ def _described(bucket: Bucket, usage: dict[str, BucketUsage]) -> dict[str, Any]:
         "objects": used.objects,
         "versions": used.versions,
         "size_bytes": used.size_bytes,
+        "noncurrent_versions": used.noncurrent_versions,
+        "noncurrent_bytes": 0,
+        "uploads": used.uploads,
+        "upload_bytes": used.upload_bytes,
         "max_bytes": used.max_bytes,
         "max_objects": used.max_objects,
         **_as_fork(bucket),
     }
+
+
+def _add_noncurrent_bytes(described: list[dict[str, Any]], usage: dict[str, BucketUsage]) -> None:
+    """Fill in the sizes for all the buckets at once, so that the request waits only once for large ones."""
+    store, versioned = call().store, [each for each in described if each["noncurrent_versions"]]
+    usages = [usage[each["name"]] for each in versioned]
+    sizes = runtime.offload_scan(store.features[NoncurrentSizes].of, store.metadata, usages)
+    for each in versioned:
+        each["noncurrent_bytes"] = sizes[each["name"]]
 
 
 def _as_fork(bucket: Bucket) -> dict[str, str]:

@@ -127,8 +127,15 @@ def get_storage_stats() -> dict[str, Any]:
         "versions": usage.versions,
         "size_bytes": usage.size_bytes,
         "uploads_open": usage.uploads_open,
+        "upload_bytes": usage.upload_bytes,
         "largest": [
-            {"name": each.bucket, "objects": each.objects, "versions": each.versions, "size_bytes": each.size_bytes}
+            {
+                "name": each.bucket,
+                "objects": each.objects,
+                "versions": each.versions,
+                "size_bytes": each.size_bytes,
+                "upload_bytes": each.upload_bytes,
+            }
             for each in usage.largest
         ],
     }

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from functools import partial
+from typing import TYPE_CHECKING
 
 from bleepstore import runtime
 from bleepstore.core import tasks
 from bleepstore.core.access_logs.spool import Spool
+from bleepstore.core.buckets.noncurrent import NoncurrentSizes
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.feature import Feature, Gauges, Worker
 from bleepstore.core.gc.garbage import backlog
@@ -19,9 +21,13 @@ from bleepstore.core.last_use import UseRecorder
 from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
+from bleepstore.domain.types import Usage
 from bleepstore.observe.metrics import store_collector as scraped
 from bleepstore.observe.metrics.process_collector import process_metrics
 from bleepstore.observe.singleflight import CachedReading
+
+if TYPE_CHECKING:
+    from prometheus_client import Metric
 
 
 class Housekeeping(Feature):
@@ -30,7 +36,7 @@ class Housekeeping(Feature):
         usage = CachedReading(partial(metadata.usage, config.observability.bucket_labels_max))
         garbage = CachedReading(partial(backlog, store))
         return {
-            "usage": lambda: scraped.usage_gauges(usage()),
+            "usage": lambda: _usage_gauges(store, usage()),
             "files": lambda: scraped.file_gauges(metadata.file_bytes()),
             "disks": partial(scraped.disk_gauges, scraped.disks_of(config)),
             "garbage": lambda: scraped.backlog_gauges(*garbage()),
@@ -59,6 +65,10 @@ class Housekeeping(Feature):
             uses = store.features[UseRecorder]
             worker.run("last_use", Effect.NONE, partial(uses.run_forever, store, store.now_ms()))
             store.tasks.on_exit.append(partial(uses.save_before_exit, store))
+
+
+def _usage_gauges(store: Store, usage: Usage) -> list[Metric]:
+    return scraped.usage_gauges(usage, store.features[NoncurrentSizes].of(store.metadata, usage.largest))
 
 
 def _scrub(worker: Worker, schedule: Schedule) -> None:

@@ -112,7 +112,10 @@ def test_commands_report_status_quotas_storage_config_and_metrics(
     assert (limits["max_bytes"], limits["max_objects"], limits["size_bytes"]) == (1 << 20, 7, 10_240)
     assert json.loads(run("buckets", "quota", name, "--max-size", "none", "--json").out)["max_bytes"] is None
     header, line = run("buckets", "list", "--prefix", name).out.splitlines()
-    assert header.split() == ["NAME", "OWNER", "OBJECTS", "SIZE", "MAX", "VERSIONING", "CREATED"]
+    assert header.split() == [
+        "NAME", "OWNER", "OBJECTS", "SIZE", "MAX", "OLD", "VERSIONS", "OLD", "SIZE", "UPLOADS", "UPLOAD", "SIZE",
+        "VERSIONING", "CREATED",
+    ]  # fmt: skip
     assert line.split()[:5] == [name, "root", "1", "10.0", "KiB"]
     assert "free" in run("storage").out.lower()
     config = run("config").out

@@ -90,7 +90,8 @@ def test_every_operation_responds_as_documented(admin: Admin, administered: Runn
         assert ask("GET", f"/admin/{path}").status == 200
     for path in (f"buckets/{name}/quota", f"users/{name}/quota"):
         limits = {"max_bytes": 5_000_000, "max_objects": None}
-        assert ask("PUT", f"/admin/{path}", limits).body == {**limits, "objects": 0, "size_bytes": 0}
+        unused = dict.fromkeys(("objects", "size_bytes", "uploads", "reserved_bytes"), 0)
+        assert ask("PUT", f"/admin/{path}", limits).body == limits | unused
         assert ask("GET", f"/admin/{path}").body["max_bytes"] == 5_000_000
     assert ask("DELETE", f"/admin/users/{name}/sessions").status == 204
     assert ask("GET", f"/admin/policies/{name}").body["document"] == POLICY

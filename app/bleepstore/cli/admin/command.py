@@ -34,7 +34,10 @@ from bleepstore.cli.spellings import add_endpoint_url
 from bleepstore.config.display import Shown
 from bleepstore.observe.terminal import print_json, printable, printable_lines
 
-_BUCKET_COLUMNS: Final = ("name", "owner", "objects", "size_bytes", "max_bytes", "versioning", "created")
+_BUCKET_COLUMNS: Final = (
+    "name", "owner", "objects", "size_bytes", "max_bytes", "noncurrent_versions", "noncurrent_bytes", "uploads",
+    "upload_bytes", "versioning", "created",
+)  # fmt: skip
 
 
 def add_command(top: Commands, text: str) -> None:

@@ -27,6 +27,9 @@ def page(bucket: str) -> str:
         tags=attempt(_tags, bucket),
         encryption=attempt(Setting(bucket, "encryption").read),
         lock=attempt(Setting(bucket, "object-lock").read),
+        usage=attempt(gateway.admin, "GET", "buckets", bucket)
+        if may("admin:DataUsageInfo", "admin:GetBucketQuota")
+        else None,
         quota=attempt(gateway.admin, "GET", "buckets", bucket, "quota") if may("admin:GetBucketQuota") else None,
     )
 

@@ -70,7 +70,13 @@ def test_usage_is_exact_after_every_request(start_server: StartServer, engine: s
     upload = s3.create_multipart_upload(Bucket="films", Key="m")["UploadId"]
     part = s3.upload_part(Bucket="films", Key="m", UploadId=upload, PartNumber=1, Body=bytes(300_000))
     assert has(0, 0, 0, bucket="films")
-    assert single(scraped(server), "multipart_uploads_open") == 1
+    samples = scraped(server)
+    assert single(samples, "multipart_uploads_open") == 1
+    apart = ("noncurrent_versions", "noncurrent_bytes", "uploads", "upload_bytes")
+    assert [[samples[f"bucket_{name}", (("bucket", each),)] for name in apart] for each in ("photos", "films")] == [
+        [1, 100_000, 0, 0],
+        [0, 0, 1, 300_000],
+    ]
     s3.complete_multipart_upload(
         Bucket="films", Key="m", UploadId=upload, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": part["ETag"]}]}
     )
