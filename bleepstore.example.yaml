@@ -345,7 +345,11 @@ observability:
   traces_endpoint_url: ""       # URL of an OpenTelemetry collector that accepts traces over HTTP, such as
                                 # http://collector:4318/v1/traces; needs the extra `traces`; empty: disabled
   traces_sample_percent: 100    # percentage of requests to trace, unless the caller has made the sampling decision
-  audit_file: ""                # audit log file, with one JSON line per request; empty: disabled
+  audit_file: ""                # audit log file, with one JSON line per request and object; empty: disabled
+  audit_file_max_bytes: 104857600 # size at which audit_file is renamed, and a new file begins; 0: never
+  audit_keep_files: 0           # number of renamed audit files to keep; older ones are deleted; 0: keep all
+  audit_targets: []             # webhooks and brokers that receive the audit log, as in notifications.targets, such as
+                                # `[{name: siem, type: webhook, url: 'https://example.com/audit'}]`
   metrics_public: false         # name buckets and targets in the metrics on the S3 port, for anybody, unless
                                 # metrics_token is set
 

@@ -265,7 +265,7 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         "--peers",
         type=_words,
         metavar="NAMES",
-        help=f"peers to start, from {', '.join([*peers.PEERS, FLOOR])}; default: the stores that are installed and support the setup",
+        help=f"peers to start, from {', '.join([*peers.PEERS, FLOOR, *peers.AUDITED])}; default: the stores that are installed and support the setup",
     )
     peers.add_checkout_option(parser)
     parser.add_argument("--only", metavar="NAME", help=f"start only this server: {OURS}, a peer or a checkout")
@@ -318,7 +318,7 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         parser.exit()
     if options.rounds < 1 or options.duration <= 0:
         parser.error("--rounds and --duration must be greater than 0")
-    known = [OURS, FLOOR, *peers.PEERS, *(each.name for each in options.checkout)]
+    known = [OURS, FLOOR, *peers.AUDITED, *peers.PEERS, *(each.name for each in options.checkout)]
     unknown = [name for name in named if name not in known]
     if unknown:
         parser.error(f"{unknown[0]} is unknown; use --peer for a server that is already running")

@@ -141,7 +141,7 @@ paths:
       operationId: ListAuditEntries
       tags: [Server]
       summary: ListAuditEntries
-      description: Returns entries of this node's current audit file, newest first. One call reads up to 4 MiB of it.
+      description: Returns entries of this node's audit files, newest first. One call reads up to 4 MiB of one file.
       x-iam-action: [admin:ReadAuditLog]
       parameters:
         - {$ref: '#/components/parameters/After'}
@@ -1436,13 +1436,14 @@ paths:
       tags: [Users]
       summary: CheckUserAccess
       description: >-
-        Returns whether a user may read, write, delete or list a key, and why. Conditions are evaluated as if the user
+        Returns whether a user may perform an action, and why. Conditions are evaluated as if the user
         called from the caller's address, with an access key that has no policy of its own.
       x-iam-action: [admin:GetUser]
       parameters:
-        - {name: bucket, in: query, required: true, schema: {type: string}}
+        - {name: bucket, in: query, description: For an action on a bucket or an object., schema: {type: string}}
+        - {name: resource, in: query, description: "An ARN, for any other action.", schema: {type: string, default: '*'}}
         - {name: key, in: query, description: "The object's key, or the prefix of a listing.", schema: {type: string}}
-        - {name: action, in: query, schema: {enum: ['s3:GetObject', 's3:PutObject', 's3:DeleteObject', 's3:ListBucket'], default: 's3:GetObject'}}
+        - {name: action, in: query, description: 'An action of s3:, admin:, iam:, sts: or kms:.', schema: {type: string, default: 's3:GetObject'}}
       responses:
         '200':
           description: Found.

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from loadtests.support import peers, redundant
+from loadtests.support import peers, redundant, sink
 from loadtests.support.network import Network
-from loadtests.support.peers import FLOOR, OURS, PeerFailed, Server
+from loadtests.support.peers import AUDITED, FLOOR, OURS, PeerFailed, Server
 from loadtests.support.setups import Setup
 from tests import ROOT
 
@@ -46,6 +47,8 @@ def _server(
     flags: Sequence[str],
     environ: Mapping[str, str],
 ) -> AbstractContextManager[Server]:
+    if name in AUDITED:
+        return _audited(name, directory, setup, flags, environ)
     if setup.is_redundant:
         hosts = links.add_nodes(redundant.COUNT) if links else ()
         command = redundant.named(name, checkouts, flags)
@@ -61,3 +64,27 @@ def _server(
     if name == "minio":
         return peers.minio(directory, program, environ=environ, setup=setup)
     return peers.PEERS[name](directory, program)
+
+
+@contextmanager
+def _audited(
+    name: str, directory: Path, setup: Setup, flags: Sequence[str], environ: Mapping[str, str]
+) -> Iterator[Server]:
+    if setup.is_redundant:
+        raise PeerFailed(f"{name} runs only on one disk")
+    audit: tuple[str, ...]
+    with sink.running() as receiver:
+        if name == AUDITED[0]:
+            audit = (
+                "--observability.audit_file",
+                str(directory / "audit.log"),
+                "--observability.audit_keep_files",
+                "1",
+            )
+        else:
+            audit = (
+                "--observability.audit_targets",
+                json.dumps([{"name": "a", "type": "webhook", "url": receiver.url}]),
+            )
+        with peers.bleepstore(directory, (*flags, *audit), environ=environ, setup=setup) as server:
+            yield replace(server, description=f"BleepStore with {audit[0][2:]}")

@@ -42,6 +42,7 @@ from tests.support.servers import GUARD, RunningServer
 from tests.support.waiting import wait_until
 
 OURS, FLOOR = "bleepstore", "floor"
+AUDITED = ("audit-file", "audit-webhook")  # BleepStore with the audit log
 REGION = "us-east-1"
 ACCESS_KEY = "bench-access-key"
 START_TIMEOUT_S = 60.0

@@ -7,7 +7,7 @@ from typing import Any
 
 import boto3
 
-from bleepstore.auth.authz.identity_policies import S3_ARN
+from bleepstore.auth.authz.requirements import S3_ARN
 from tests.support.servers import RunningServer
 from tests.support.signing import Keys
 

@@ -75,6 +75,7 @@ def admin_blueprint(server: Server) -> flask.Blueprint:
         outcome = Outcome(new_request_id(), request.method, _operation(), remote_address=address)
         outcome.bucket = (request.view_args or {}).get("bucket", "")
         outcome.incoming = incoming_of(request.environ, reads_body=False)
+        outcome.via = request.environ.get("bleepstore.via", "")
         flask.g.call = Call(server, outcome, ANONYMOUS)
         target, wire = request.environ["bleepstore.target"], request.environ["bleepstore.body"]
         principal, body = callers.receive(request.method, target, headers, wire)
@@ -132,7 +133,7 @@ def _error_response(error: Exception) -> flask.Response:
     failures = call().server.failures
     if failures is not None:
         error = failures.judge(error, outcome.remote_address)
-    outcome.code = error.code
+    outcome.fail_with(error)
     response = flask.jsonify(code=error.code, message=error.message, request_id=outcome.request_id)
     response.status_code = error.status
     response.headers.extend(error.headers)

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, NoReturn
 
-from bleepstore.auth.authz import admin_actions
+from bleepstore.auth.authz import admin_actions, reasons
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.core.identities.condition_keys import POLICY_KEY, arn_of_policy, keys_of
 from bleepstore.core.identities.directory import Identities
@@ -20,6 +20,7 @@ from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.identities import ARN_PREFIX, Actor, Group, IdentityRecord, ManagedPolicy, PolicyTarget, User
 from bleepstore.domain.identity_errors import SessionMayNotCallIam
 from bleepstore.domain.names import shown
+from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.principals import ROOT
 from bleepstore.s3.access import policy_context
 from bleepstore.s3.request import S3Request
@@ -65,7 +66,9 @@ class Permissions:
     def require(self, *actions: str) -> None:
         """Check that the caller may perform at least one of these admin actions."""
         if not any(map(self.may, actions)):
-            self._deny(AccessDenied(f"{self.request.principal.name} is not allowed to do {' or '.join(actions)}."))
+            message = f"{self.request.principal.name} is not allowed to do {' or '.join(actions)}."
+            reason = reasons.of_other(self.request.principal, actions[0], "*", partial(self._value, {}))
+            self._deny(reasons.error_for(message, reason, "*"))
 
     def protect_root(self, user: str) -> None:
         """Raise AccessDenied if `user` is the root user and the caller is not.
@@ -91,7 +94,9 @@ class Permissions:
             self._deny(SessionMayNotCallIam())
         if self.is_denied(action, of, name, path=path, policy=policy):
             what = f"the {of.kind} {shown(name)}" if name else f"every {of.kind}"
-            self._deny(AccessDenied(f"A policy denies {caller.name} iam:{action} on {what}."))
+            arn, values = self._about(of, name, path, policy)
+            reason = reasons.of_other(caller, f"iam:{action}", arn, values)
+            self._deny(reasons.error_for(f"A policy denies {caller.name} iam:{action} on {what}.", reason, arn))
 
     def is_denied(self, action: str, of: type[IdentityRecord], name: str, *, path: str = "/", policy: str = "") -> bool:
         """Return whether a policy explicitly denies the caller an IAM action on the identity `name` of type `of`.
@@ -103,12 +108,16 @@ class Permissions:
         caller = self.request.principal
         if self.is_root or not isinstance(caller.member, IamIdentity):
             return False
+        return caller.member.own_policies.deny(caller, f"iam:{action}", *self._about(of, name, path, policy))
+
+    def _about(self, of: type[IdentityRecord], name: str, path: str, policy: str) -> tuple[str, Values]:
+        """Return the ARN of an identity, and the values of the condition keys for an action on it."""
         found = find_identity(self._identities, of, name) if name else None
         arn = f"{ARN_PREFIX}{of.kind}{path}{name}" if found is None else found.arn
         keys = keys_of(self._identities, found)
         if policy:
             keys[POLICY_KEY] = (arn_of_policy(self._identities, policy),)
-        return caller.member.own_policies.deny(caller, f"iam:{action}", arn, partial(self._value, keys))
+        return arn, partial(self._value, keys)
 
     # -- Operations that correspond to several IAM actions ---------------------------------------------------------
 

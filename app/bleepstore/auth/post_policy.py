@@ -20,7 +20,7 @@ from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from bleepstore.domain.errors import AccessDenied, InvalidPolicyDocument
+from bleepstore.domain.errors import AccessDenied, Denial, InvalidPolicyDocument
 from bleepstore.domain.names import shown
 
 _UNNAMED = frozenset({"policy", "x-amz-signature", "signature", "awsaccesskeyid", "file"})
@@ -134,4 +134,6 @@ def _invalid(why: str) -> InvalidPolicyDocument:
 
 
 def _not_allowed(why: str) -> AccessDenied:
-    return AccessDenied(f"Invalid according to Policy: {why}")
+    error = AccessDenied(f"Invalid according to Policy: {why}")
+    error.denial = Denial("", "", f"the form's policy: {why.partition(':')[0]}")  # a condition may hold a token
+    return error

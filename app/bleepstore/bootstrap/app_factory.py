@@ -81,7 +81,7 @@ def assemble_app(
     metrics = if_enabled(counters)
     domains = domains_in(config.server.domain)
     traces = _traces(config)
-    record = request_recorder(config, traces, metrics)
+    record = request_recorder(config, store.audit, traces, metrics)
     proxies = TrustedProxies(config.server.trusted_proxies) if config.server.trusted_proxies else None
     limit_transfers(config, metrics)
     settings = Settings(

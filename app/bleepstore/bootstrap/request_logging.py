@@ -10,17 +10,18 @@ from bleepstore.observe.logging import FinishedRequest, RequestLog
 from bleepstore.observe.metrics.registry import Metrics
 
 if TYPE_CHECKING:
+    from bleepstore.observe.audit import AuditLog
     from bleepstore.observe.traces import Traces
 
 
-def request_recorder(config: Config, traces: Traces | None, metrics: Metrics | None = None) -> RequestLog:
+def request_recorder(
+    config: Config, audit: AuditLog | None, traces: Traces | None, metrics: Metrics | None = None
+) -> RequestLog:
     """Return the callback that records the outcome and duration of each finished request."""
     count_broken = (lambda _: None) if metrics is None else metrics.response_broken
     record = logging.request_log(config.server.log_level, config.server.log_format, count_broken=count_broken)
-    if config.observability.audit_file:
-        from bleepstore.observe.audit import audit_log
-
-        record = _both(record, audit_log(config.observability.audit_file))
+    if audit is not None:
+        record = _both(record, audit.request)
     return record if traces is None else _both(record, traces.record)
 
 

@@ -46,6 +46,7 @@ if TYPE_CHECKING:
     from bleepstore.core.identities.directory import Identities
     from bleepstore.keys.base import MasterKeys
     from bleepstore.keys.ring import KeyRing
+    from bleepstore.observe.audit import AuditLog
 
 
 def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, is_command: bool = False) -> Store:
@@ -73,7 +74,12 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, 
         lifecycle_day_s=config.lifecycle.day_seconds,
     )
     names = {known.principal.id: known.principal.name for known in credentials(config).values()}
-    identities = _identities(config, metadata, None if metrics is None else metrics.identity_changed)
+    audit = None
+    if config.observability.audit_file or config.observability.audit_targets:
+        from bleepstore.bootstrap.audit_factory import build_audit_log
+
+        audit = build_audit_log(config, metrics, is_command=is_command)
+    identities = _identities(config, metadata, audit, None if metrics is None else metrics.identity_changed)
     directory = KnownUsers(names, lambda name: identities().is_known(name))
     spool_dir = access_log_spool_dir(config)
     clock = LocalClock(runtime.now_ms, is_trusted=config.server.trust_clock)
@@ -91,6 +97,7 @@ def build_store(config: Config, counters: Metrics | NoMetrics | None = None, *, 
         upkeep=ownership.upkeep,
         keys=_keys(config.encryption),
         access_logs=None if spool_dir is None else Spool(spool_dir, is_alone=config.data_dir is None),
+        audit=audit,
         identities=identities,
         local_clock=clock,
         feed=FeedState(config.feed.keep_hours * 3_600_000, config.feed.backlog_max, required, config.server),
@@ -186,7 +193,7 @@ def _watch_states(
 
 
 def _identities(
-    config: Config, metadata: MetadataStore, count: Callable[[str, str], object] | None
+    config: Config, metadata: MetadataStore, audit: AuditLog | None, count: Callable[[str, str], object] | None
 ) -> Callable[[], Identities]:
     """Return a getter for the store's IAM identities, which builds them on its first call."""
 
@@ -217,7 +224,7 @@ def _identities(
             ca_file=auth.openid_ca_file,
             token_file=auth.openid_token_file,
         )
-        log = identity_log(config.observability.audit_file, count)
+        log = identity_log(audit, count)
         return Identities(
             metadata, key, root(config), fixed, configured, openid if auth.openid_config_url else None, log
         )

@@ -93,9 +93,9 @@ def check(invocation: Invocation) -> int:
 
 
 def _warn_about_targets(config: Config) -> None:
-    """Report the notification targets and the queue's broker if they fail. The server would start without them."""
+    """Report the targets of notifications, the queue and the audit log that fail. The server would start without them."""
     targets = [*config.notifications.targets, *([target_of(config.queue)] if config.queue.enabled else [])]
-    for settings in targets:
+    for settings in (*targets, *config.observability.audit_targets):
         try:
             with closing(build_target(settings)) as target:
                 target.check()

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, cast
 
 from bleepstore.config.checks.general import MASK
 from bleepstore.config.kinds import walk, without_logins
 from bleepstore.config.model import Config, entry_settings
 from bleepstore.config.paths.files import absolute
 from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY
+from bleepstore.config.sections.notifications import Targets
 from bleepstore.config.values.backends import Backend
 from bleepstore.config.values.buckets import DefaultBucket
 from bleepstore.config.values.keys import MasterKey
 from bleepstore.config.values.origins import Origin
 from bleepstore.config.values.users import User
+
+if TYPE_CHECKING:
+    from bleepstore.config.values.targets import TargetSettings
 
 
 class Shown(NamedTuple):
@@ -30,8 +34,8 @@ def shown(config: Config, sources: Mapping[str, str]) -> Iterator[Shown]:
     # When `walk` is given a loaded configuration, each setting's `default` is its configured value.
     for setting in walk(absolute(config)):
         value = _value(setting.default, is_secret=setting.is_secret)
-        if setting.path == "notifications.targets":
-            value = [target.described() for target in config.notifications.targets]
+        if isinstance(setting.kind, Targets):
+            value = [target.described() for target in cast("tuple[TargetSettings, ...]", setting.default)]
         yield Shown(setting.path, without_logins(value), sources.get(setting.path, ""))
 
 

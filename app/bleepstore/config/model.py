@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 from dataclasses import field
+from typing import TYPE_CHECKING
 
 from bleepstore.config.kinds import (
     Auto,
@@ -32,7 +33,7 @@ from bleepstore.config.sections.backup import Backup
 from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.config.sections.cluster import Cluster, Erasure
 from bleepstore.config.sections.metadata import Cosmos, DynamoDb, Firestore, LocalLines, Postgres, Raft, Redis, RocksDb
-from bleepstore.config.sections.notifications import Notifications
+from bleepstore.config.sections.notifications import Notifications, Targets
 from bleepstore.config.sections.queue import Queue
 from bleepstore.config.sections.select import Select
 from bleepstore.config.sections.server import PORT_MAX, SECONDS_MAX, Server
@@ -47,6 +48,9 @@ from bleepstore.config.values.backends import Backend, Backends
 from bleepstore.config.values.keys import MasterKey, MasterKeyRing
 from bleepstore.config.values.origins import Origin, Origins
 from bleepstore.util.frozen import frozen_dataclass
+
+if TYPE_CHECKING:
+    from bleepstore.config.values.targets import TargetSettings
 
 CONSOLE_PORT_DISTANCE = 1  # added to the S3 port if server.console_bind is auto
 ADMIN_PORT_DISTANCE = 2  # added to the S3 port if server.admin_bind is auto
@@ -288,7 +292,21 @@ class Observability:
     traces_sample_percent: int = setting(
         100, Integer(0, 100), "percentage of requests to trace, unless the caller has made the sampling decision"
     )
-    audit_file: str = setting("", FilePath(), "audit log file, with one JSON line per request; empty: disabled")
+    audit_file: str = setting(
+        "", FilePath(), "audit log file, with one JSON line per request and object; empty: disabled"
+    )
+    audit_file_max_bytes: int = setting(
+        100 << 20, Size(0, SIZE_MAX_BYTES), "size at which audit_file is renamed, and a new file begins; 0: never"
+    )
+    audit_keep_files: int = setting(
+        0, Integer(0, 1_000_000), "number of renamed audit files to keep; older ones are deleted; 0: keep all"
+    )
+    audit_targets: tuple[TargetSettings, ...] = setting(
+        (),
+        Targets(),
+        "webhooks and brokers that receive the audit log, as in notifications.targets, such as "
+        "`[{name: siem, type: webhook, url: 'https://example.com/audit'}]`",
+    )
     metrics_public: bool = setting(
         False,
         Flag(),

@@ -17,6 +17,7 @@ from urllib.parse import quote, urlencode
 import flask
 from lxml import etree
 
+from bleepstore.auth.authz.reasons import NOT_AUTHORIZED
 from bleepstore.auth.payload_mode import UNSIGNED_PAYLOAD
 from bleepstore.auth.signer_cache import TOKEN
 from bleepstore.auth.signing import sign_headers
@@ -118,6 +119,7 @@ def admin(method: str, *segments: str, query: Fields | None = None, body: object
         "bleepstore.target": path,
         "bleepstore.fields": incoming.headers,
         "bleepstore.body": incoming.wire,
+        "bleepstore.via": incoming.protocols.via,
     }
     response = flask.Response.from_app(services().administration, environ, buffered=True)
     document: Any = response.json
@@ -155,7 +157,7 @@ def _signed(method: str, path: str, body: bytes | Wire, fields: Fields, service:
             method, path, headers, credential, region=region(), now_s=time.time(), payload_hash=digest, service=service
         )
     headers += [each for each in request.environ["bleepstore.fields"] if each[0] in _PASSED_ON]
-    protocols = request.environ.get("bleepstore.protocols", PLAIN[1])
+    protocols = request.environ.get("bleepstore.protocols", PLAIN[1])._replace(via="console")
     return Incoming(
         method=method, raw_target=path, headers=Headers(headers), wire=body, remote_address=request.remote_addr or "",
         is_secure=request.is_secure, protocols=protocols,
@@ -167,4 +169,6 @@ def _handle(incoming: Incoming, routed: Routed | None) -> Stream:
         return internal_client.send(services().pipeline, incoming, routed)
     except Refused as error:
         message = error.reason or HTTPStatus(error.status).phrase
+        if needed := message.partition(NOT_AUTHORIZED)[2] if message.startswith("User: ") else "":
+            message = f"{_PLAINER['Forbidden']} It needs {needed.partition(' ')[0]}."
         raise Failure(_PLAINER.get(message, message), error.status, error.code, error.key) from None

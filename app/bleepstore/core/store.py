@@ -28,6 +28,7 @@ from bleepstore.util.frozen import frozen_dataclass
 
 if TYPE_CHECKING:
     from bleepstore.core.identities.directory import Identities
+    from bleepstore.observe.audit import AuditLog
 
 PART_MIN_BYTES = 5 << 20
 PART_MAX_BYTES = 5 << 30
@@ -101,6 +102,7 @@ class Store:
     upkeep: Upkeep | None = None  # renews the leases of all tasks in one commit; if None, each task has its own
     keys: Keys = field(default_factory=Keys)
     access_logs: Spool | None = None  # None if there is no data directory for the spool
+    audit: AuditLog | None = None
     identities: Callable[[], Identities] = no_identities
     local_clock: LocalClock | None = None  # the source of `now_ms`; None if `now_ms` is a trusted wall clock
     feed: FeedState = field(default_factory=FeedState)

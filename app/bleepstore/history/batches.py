@@ -6,11 +6,13 @@ import hashlib
 from abc import ABC, abstractmethod
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
+from contextvars import copy_context
 from functools import partial
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import ClassVar, Final, NamedTuple
 
 from bleepstore import runtime
+from bleepstore.core import object_log
 from bleepstore.core.buckets import object_lock
 from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.core.feed.describe import op_id, replication_state
@@ -20,7 +22,8 @@ from bleepstore.domain.acl import Acl
 from bleepstore.domain.errors import AccessDenied, ConditionalRequestConflict, NoSuchBucket, PreconditionFailed, S3Error
 from bleepstore.domain.names import IDENTIFIER_LENGTH, VERSION_TIME_DIGITS, new_version_id
 from bleepstore.domain.object_lock import lock_for_new_object
-from bleepstore.domain.types import Bucket, Guard, NewVersion, Page, Removal, Version, VersionQuery
+from bleepstore.domain.object_records import DELETE, WRITE, ObjectRecord
+from bleepstore.domain.types import Bucket, Guard, NewVersion, Page, Published, Removal, Version, VersionQuery
 from bleepstore.history import timeline
 from bleepstore.history.jobs import EXAMPLES_MAX, Example, Job, Outcome, Progress
 from bleepstore.history.likeness import Likeness, is_same_object, read_each
@@ -50,6 +53,8 @@ class Step(NamedTuple):
 
 class Batch(ABC):
     """Processes the next keys after a job's cursor. It is safe to repeat, because it recognises the rows it wrote."""
+
+    via: ClassVar[str]  # the kind of job, for the audit log
 
     def __init__(self, job: Job, request: S3Request, source: Bucket, target: Bucket) -> None:
         self.job = job
@@ -194,9 +199,15 @@ class Batch(ABC):
             else:
                 plain.append(row)
         schedule_restore_rechecks(self.store, self.target, restored)
-        for (new, _), outcome in zip(plain, metadata.publish_each(plain) if plain else (), strict=True):
+        outcomes = list(zip((new for new, _ in plain), metadata.publish_each(plain) if plain else (), strict=True))
+        self._audit(outcomes)
+        for new, outcome in outcomes:
             _require_committed(new.key, outcome)
-        runtime.gather(annotated, ANNOTATED_AT_ONCE)
+        runtime.gather([partial(copy_context().run, each) for each in annotated], ANNOTATED_AT_ONCE)
+
+    def _audit(self, outcomes: Iterable[tuple[NewVersion, Published | S3Error]]) -> None:
+        records = (ObjectRecord.of_write(new.key, new.size_bytes, outcome) for new, outcome in outcomes)
+        object_log.audit(self.store, WRITE, "CopyObject", self.target.name, records, self.via)
 
     def _read_inline(self, copy: Version) -> Version | None:
         found = self.store.metadata.look_up(copy.bucket, copy.key, copy.version_id, inline=True)
@@ -232,7 +243,7 @@ class Batch(ABC):
 
     def _publish_annotated(self, new: NewVersion, described: str, source: Version) -> None:
         try:
-            self.store.metadata.publish_annotated(new, None, described, source)
+            self._audit([(new, self.store.metadata.publish_annotated(new, None, described, source))])
         except S3Error as error:
             _require_committed(new.key, error)
 
@@ -246,11 +257,14 @@ def _reverts_encryption(newest: Version | None, copy: Version) -> bool:
     return (copy.encryption.kind, copy.encryption.key_id) != (newest.encryption.kind, newest.encryption.key_id)
 
 
-def commit_removals(store: Store, removals: Sequence[tuple[Removal, None, str]]) -> None:
+def commit_removals(store: Store, removals: Sequence[tuple[Removal, None, str]], via: str) -> None:
     """Commit removals in groups of WRITES_AT_ONCE. Raises: Outdated, Refused, S3Error."""
     for start in range(0, len(removals), WRITES_AT_ONCE):
         group = removals[start : start + WRITES_AT_ONCE]
-        for (removal, _, _), outcome in zip(group, store.metadata.remove_all(group), strict=True):
+        outcomes = list(zip((each[0] for each in group), store.metadata.remove_all(group), strict=True))
+        records = (ObjectRecord.of_delete(removal.key, None, outcome) for removal, outcome in outcomes)
+        object_log.audit(store, DELETE, "DeleteObject", group[0][0].bucket, records, via)
+        for removal, outcome in outcomes:
             _require_committed(removal.key, outcome)
 
 

@@ -33,6 +33,8 @@ WHY_UNFINISHED: Final = "it is a fork that has not finished"
 
 
 class ForkBatch(Batch):
+    via = "fork"
+
     @property
     def cut(self) -> Cut:
         order = self.job.order
@@ -141,7 +143,7 @@ def _remove(store: Store, bucket: Bucket, rows: Sequence[Version]) -> None:
         )
         for row in paced(rows)
     ]  # fmt: skip
-    commit_removals(store, removals)
+    commit_removals(store, removals, ForkBatch.via)
 
 
 def _taken(bucket: Bucket) -> Refused:

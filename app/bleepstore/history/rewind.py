@@ -19,6 +19,8 @@ from bleepstore.runtime import paced
 
 
 class RewindBatch(Batch):
+    via = "rewind"
+
     @property
     def cut(self) -> Cut:
         assert self.job.order.at_ms is not None
@@ -58,7 +60,7 @@ class RewindBatch(Batch):
                 removals.append(self._removal(history.newest))
         copies.sort(key=lambda pair: pair[1].sequence)  # in the table's order, each commit changes fewer pages
         self.publish(copies, "CopyObject")
-        commit_removals(self.store, removals)
+        commit_removals(self.store, removals, self.via)
 
     def _is_own(self, row: Version) -> bool:
         return row.modified_ms > self.job.began_ms and is_same_version_id(row.version_id, self.version_id(row.key))

@@ -5,9 +5,10 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from urllib.parse import parse_qsl
 
+from bleepstore.auth.authz import reasons
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.last_use import LastUses
 from bleepstore.domain.errors import AccessDenied, S3Error
@@ -135,9 +136,10 @@ class Call:
         if self.principal.is_anonymous:
             raise MissingAuthenticationToken
         self.identities.log(self.by, action.partition(":")[2], arn, AccessDenied.code)
-        raise AccessDenied(
-            f"User: {self.arn} is not authorized to perform: {action} on resource: {shown(named or arn, ARN_SHOWN_MAX)}"
-        )
+        # The message gives no reason, because a condition on the target's tags would reveal that it exists.
+        message = f"User: {self.arn}{reasons.NOT_AUTHORIZED}{action} on resource: {shown(named or arn, ARN_SHOWN_MAX)}"
+        reason = reasons.of_other(self.principal, action, arn, partial(self._value, keys))
+        raise reasons.error_for(message, reason, shown(arn, ARN_SHOWN_MAX))
 
     def may(self, action: str, arn: str, keys: Keys = NO_KEYS) -> bool:
         """Return whether the caller may perform `action`.
@@ -149,16 +151,12 @@ class Call:
             return True
         if caller.member is None:
             return caller.is_root
+        return bool(caller.member.may(caller, action, arn, partial(self._value, keys)))
 
-        def values(name: str) -> tuple[str, ...] | None:
-            return keys.get(name.lower()) or policy_context.value(self.request, name, None)
-
-        return bool(caller.member.may(caller, action, arn, values))
+    def _value(self, keys: Keys, name: str) -> tuple[str, ...] | None:
+        return keys.get(name.lower()) or policy_context.value(self.request, name, None)
 
     @property
     def arn(self) -> str:
         """The caller's ARN, as reported by GetCallerIdentity."""
-        caller = self.principal
-        if caller.member is not None:
-            return caller.member.arn
-        return f"{ARN_PREFIX}root" if caller.is_root else f"{ARN_PREFIX}user/{caller.name}"
+        return reasons.arn_of(self.principal)

@@ -32,7 +32,7 @@ from bleepstore.iam.sts_sessions import (
     require_user,
     tags_of_token,
 )
-from bleepstore.iam.sts_trust import log_denial, may_assume, may_federate, warn_of_useless_session
+from bleepstore.iam.sts_trust import may_assume, may_federate, refusal, warn_of_useless_session
 
 _ROLE_ARN = re.compile(r"arn:aws[a-z-]*:iam::([0-9]*):role/(?:[!-~]*/)?([\w+=,.@-]+)", re.ASCII)
 _SESSION_NAME = re.compile(r"[\w+=,.@-]{2,64}", re.ASCII)
@@ -144,10 +144,8 @@ def assume_role(call: Call) -> str:
     denied = next((each for each in needed if role is None or not may_assume(call, role, each, values)), None)
     # A missing role and a denied role get the same error, so that callers cannot discover which roles exist.
     if role is None or denied is not None:
-        log_denial(call, role, denied or needed[0])
-        raise AccessDenied(
-            f"User: {call.arn} is not authorized to perform: {denied} on resource: {call.get('RoleArn')}"
-        )
+        message = f"User: {call.arn} is not authorized to perform: {denied} on resource: {call.get('RoleArn')}"
+        raise refusal(call, role, denied or needed[0], values, message)
     warn_of_useless_session(call)
     is_chained = previous is not None and bool(previous.role)
     spec = SessionSpec(
@@ -180,14 +178,13 @@ def assume_role_with_web_identity(call: Call) -> str:
         request_values = {**identity.all_values(), "sts:rolesessionname": (name,), **tags.request_values()}
         action = "sts:AssumeRoleWithWebIdentity"
         if role is None or not may_federate(call, role, action, identity.provider_names, request_values):
-            log_denial(call, role, action)
-            raise AccessDenied(f"Not authorized to perform {action}")
+            raise refusal(call, role, action, request_values, f"Not authorized to perform {action}")
         if tags.added and not may_federate(call, role, "sts:TagSession", identity.provider_names, request_values):
-            log_denial(call, role, "sts:TagSession")
-            raise AccessDenied(
+            message = (
                 f"Not authorized to perform {action}: the token has session tags, and the role's trust policy does not "
                 "allow sts:TagSession for them."
             )
+            raise refusal(call, role, "sts:TagSession", request_values, message)
         spec = SessionSpec(
             read_duration(call, HOUR_S, role.session_max_s),
             role=role,

@@ -1,30 +1,22 @@
-"""Decides who may assume a role, based on the role's trust policy and the caller's own policies.
-
-A trust policy that names the caller is sufficient. If it names only the account, the caller's own policies must also
-allow the action.
-Source: "Policy evaluation logic" and "Granting a user permissions to switch roles", AWS IAM user guide.
-"""
+"""Checks the callers of STS against a role's trust policy, and logs why they are refused."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
-from typing import Final
 
+from bleepstore.auth.authz import reasons, trust
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.auth.authz.identity_policies import IdentityPolicies
 from bleepstore.core.identities import bindings
+from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.identities import Role
 from bleepstore.domain.names import ACCOUNT_ID, shown
 from bleepstore.domain.policy import identity as identity_policies
-from bleepstore.domain.policy.model import PolicyEvaluator, Statement, Verdict
+from bleepstore.domain.policy.model import Verdict
 from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.principals import Principal
 from bleepstore.iam.call import ARN_SHOWN_MAX, Call, Keys
 from bleepstore.s3.access import policy_context
-
-# The resource to evaluate against. It is empty because a trust policy has no Resource: it applies only to its role.
-_ROLE: Final = ""
 
 _log = logging.getLogger("bleepstore.identities")
 
@@ -36,19 +28,8 @@ def may_assume(call: Call, role: Role, action: str, values: Keys) -> bool:
     """
     if not call.request.enforces_access:
         return True
-    caller, known = call.principal, _with_request(call, values)
-    trust = call.identities.trust_of(role)
-    verdict = trust.verdict(caller, action, _ROLE, known)
-    if verdict is Verdict.DENIED:
-        return False
-    if caller.member is None:  # root and users from the server configuration have no identity policies
-        return verdict is Verdict.ALLOWED
-    own = caller.member.verdict(caller, action, role.arn, known)
-    if own is Verdict.DENIED:
-        return False
-    if verdict is Verdict.ALLOWED:
-        return True
-    return own is Verdict.ALLOWED and _allow(trust.statements, call.identities.root, action, known)
+    policy, known = call.identities.trust_of(role), _with_request(call, values)
+    return trust.permits(call.principal, call.identities.root, policy, action, role.arn, known)
 
 
 def may_federate(call: Call, role: Role, action: str, provider_names: frozenset[str], values: Keys) -> bool:
@@ -61,30 +42,41 @@ def may_federate(call: Call, role: Role, action: str, provider_names: frozenset[
     identity = IamIdentity("", account, IdentityPolicies(()), roles=provider_names)
     caller = Principal(account.id, member=identity)
     known = _with_request(call, values)
-    trust = identity_policies.load_trust(role.trust)
-    if trust.verdict(caller, action, _ROLE, known) is Verdict.DENIED:
+    policy = identity_policies.load_trust(role.trust)
+    if policy.verdict(caller, action, trust.ROLE, known) is Verdict.DENIED:
         return False
-    return _allow(
-        [each for each in trust.statements if not provider_names.isdisjoint(each.principals.roles)],
+    return trust.any_allows(
+        [each for each in policy.statements if not provider_names.isdisjoint(each.principals.roles)],
         caller,
         action,
         known,
     )
 
 
-def log_denial(call: Call, role: Role | None, action: str) -> None:
-    """Log why the caller may not assume a role.
+def refusal(call: Call, role: Role | None, action: str, values: Keys, message: str) -> AccessDenied:
+    """Log why the caller may not assume a role, and return the error.
 
     The response omits the reason, because the reason would reveal which roles exist.
     """
     reason = f"the trust policy or a policy of the caller does not allow {action}"
     if role is None:
         reason = f"there is no such role in this store, whose account is {ACCOUNT_ID}"
+    elif denial := _explicit_denial(call, role, action, _with_request(call, values)):
+        reason = denial
     elif others := identity_policies.other_accounts(role.trust):
         reason += f"; the trust policy names the account {others[0]}, but this store is {ACCOUNT_ID}"
     elif bindings.renewed(call.identities, bindings.of_role(call.identities, role)) is not None:
         reason += "; a name in the trust policy has changed hands, and counts only once the policy is stored again"
     _log.info("role.refused", extra={**_fields(call), "reason": reason})
+    return reasons.error_for(message, reasons.Reason(action, "", reason), _fields(call)["target"])
+
+
+def _explicit_denial(call: Call, role: Role, action: str, values: Values) -> str:
+    for each in call.identities.trust_of(role).applying(call.principal, action, trust.ROLE, values):
+        if each.denies:
+            return f"denied by {reasons.named(each, "the role's trust policy")}"
+    own = reasons.of_other(call.principal, action, role.arn, values).logged
+    return own if own.startswith("denied") else ""
 
 
 def warn_of_useless_session(call: Call) -> None:
@@ -106,12 +98,6 @@ def warn_of_useless_session(call: Call) -> None:
 def _fields(call: Call) -> dict[str, str]:
     role = shown(call.get("RoleArn"), ARN_SHOWN_MAX)
     return {"target": role, "access_key": call.by.access_key, "request_id": call.by.request_id}
-
-
-def _allow(statements: Sequence[Statement], principal: Principal, action: str, values: Values) -> bool:
-    """Return whether any of the statements allows the action, ignoring Deny statements."""
-    about = [each for each in statements if not each.denies and each.is_about(principal, action.lower())]
-    return PolicyEvaluator(about, values).verdict(_ROLE) is Verdict.ALLOWED
 
 
 def _with_request(call: Call, values: Keys) -> Values:

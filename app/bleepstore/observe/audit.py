@@ -1,119 +1,86 @@
-"""The audit log: one JSON line for every request to S3 and the other APIs, including rejected requests.
+"""The audit log: one JSON line for every request to any API, and for every object that such a line does not name.
 
     {"time": "…", "request_id": "…", "remote_address": "…", "principal": "ann", "access_key": "…", "method": "PUT",
      "operation": "PutObject", "bucket": "b", "key": "a.txt", "status": 200, "bytes_in": 5, "bytes_out": 0, "ms": 1.2}
 
-A request that changes IAM data adds a second line, which has an `event` field (identity_log.py).
-
-All workers append whole lines to one file. To rotate the log, move or truncate the file. If it is moved, the workers
-create a new file with the original name within a second.
-
-The log contains names from the request, such as the bucket and the object key, but never headers or query strings.
+All lines except those of requests have an `event`. They contain names, but never headers or query strings.
+Source: docs/operate/audit.md.
 """
 
 from __future__ import annotations
 
-import json
-import logging
-import os
-import time
-from collections.abc import Callable
-from functools import partial
+from collections.abc import Callable, Iterable, Sequence
+from functools import lru_cache
+from typing import Final, Protocol
 
-from bleepstore.observe.logging import FinishedRequest, Lines, RequestLog, timestamp
+from bleepstore.domain.errors import AccessDenied
+from bleepstore.domain.object_records import ObjectRecord
+from bleepstore.domain.principals import Principal
+from bleepstore.observe.logging import BUCKET_CHARS_MAX, FinishedRequest, failure, json_field, timestamp
+from bleepstore.runtime import paced
 
-CHECK_INTERVAL_S = 1.0
-ERROR_LOG_INTERVAL_S = 60.0
-FILE_MODE = 0o640  # before the umask
+Destination = Callable[[bytes], None]  # takes one line, and neither waits nor fails
 
-_encode = json.JSONEncoder(ensure_ascii=True, separators=(", ", ": ")).encode
-_log = logging.getLogger("bleepstore.observe")
+_uncached: Final = json_field.__wrapped__
 
 
-class AuditFile:
-    """Appends whole lines to the audit log file.
-
-    A failed write does not fail the request. Lost lines are counted and reported in the server log.
-    """
-
-    def __init__(self, path: str, monotonic: Callable[[], float] = time.monotonic) -> None:
-        self._path = path
-        self._monotonic = monotonic
-        self._fd = -1
-        self._checked_s: float | None = None
-        self._error_logged_s: float | None = None
-        self.lost = 0
-        self.write = Lines(self._append)
-
-    def _append(self, lines: bytes) -> None:
-        try:
-            self._ensure_open()
-            written = os.write(self._fd, lines)
-            if written < len(lines):
-                os.write(self._fd, lines[written:])
-        except OSError as error:
-            self.lost += lines.count(b"\n")
-            self._log_error(error)
-
-    def _ensure_open(self) -> None:
-        """Open the file, or reopen it if it was moved or deleted. Checks at most once per CHECK_INTERVAL_S."""
-        now_s = self._monotonic()
-        if self._fd >= 0 and self._checked_s is not None and now_s - self._checked_s < CHECK_INTERVAL_S:
-            return
-        self._checked_s = now_s
-        if self._fd >= 0 and not self._is_same_file():
-            os.close(self._fd)
-            self._fd = -1
-        if self._fd < 0:
-            self._fd = os.open(self._path, os.O_WRONLY | os.O_APPEND | os.O_CREAT | os.O_CLOEXEC, FILE_MODE)
-
-    def _is_same_file(self) -> bool:
-        try:
-            return os.path.samestat(os.stat(self._path), os.fstat(self._fd))
-        except FileNotFoundError:
-            return False
-
-    def _log_error(self, error: OSError) -> None:
-        now_s = self._monotonic()
-        if self._error_logged_s is None or now_s - self._error_logged_s >= ERROR_LOG_INTERVAL_S:
-            self._error_logged_s = now_s
-            _log.error("audit.failed", extra={"path": self._path, "reason": error.strerror or "", "lost": self.lost})
+class Caller(Protocol):
+    request_id: str
+    remote_address: str
+    principal: Principal
 
 
-def audit_log(path: str) -> RequestLog:
-    """Return a function that writes one finished request to the audit log at `path`."""
-    return partial(_record, AuditFile(path).write)
+class AuditLog:
+    def __init__(self, destinations: Sequence[Destination]) -> None:
+        self.destinations = destinations
+
+    def request(self, request: FinishedRequest, seconds: float) -> None:
+        """This is a single f-string, because it runs for every request."""
+        principal = request.principal
+        recurring = _recurring(
+            request.remote_address, principal.name, principal.access_key, request.via, request.method,
+            request.operation, request.bucket[:BUCKET_CHARS_MAX],
+        )  # fmt: skip
+        self._write(
+            f'{{"time": "{timestamp()}", "request_id": "{request.request_id}"{recurring}'
+            f"{_uncached('key', request.key)}{request.version_id and _version(request.version_id, request.delete_marker)}"
+            f', "status": {request.status}{request.code and failure(_uncached, request.code, request.denial)}'
+            f', "bytes_in": {request.bytes_in}, "bytes_out": {request.bytes_out}, "ms": {seconds * 1_000:.3f}'
+            f"{request.broken_by and json_field('broken_by', request.broken_by)}}}\n"
+        )
+
+    def objects(
+        self, event: str, operation: str, bucket: str, records: Iterable[ObjectRecord], by: Caller | None, via: str
+    ) -> None:
+        """Write a line for each object. `by` is None if the server or a command has acted by itself."""
+        who = ("", "", "") if by is None else (by.remote_address, by.principal.name, by.principal.access_key)
+        shared = _uncached("request_id", by.request_id if by else "") + _recurring(*who, via, "", operation, bucket)
+        for each in paced(records):
+            error, size_bytes = each.error, each.size_bytes
+            marker = each.marker_id and ("removed" if each.version_id else "created")
+            denial = error.explained if isinstance(error, AccessDenied) else None
+            self._write(
+                f'{{"time": "{timestamp()}", "event": "{event}"{shared}{_uncached("key", each.key)}'
+                f"{_version(each.version_id or each.marker_id or '', marker or '')}{json_field('rule', each.rule)}"
+                f"{'' if size_bytes is None else f', "size": {size_bytes}'}"
+                f', "status": {each.status(event)}{failure(_uncached, error.code, denial) if error else ""}}}\n'
+            )
+
+    def event(self, **fields: str) -> None:
+        """Write a line about something other than a request or an object."""
+        self._write(f'{{"time": "{timestamp()}"{"".join(map(_uncached, fields, fields.values()))}}}\n')
+
+    def _write(self, text: str) -> None:
+        line = text.encode()
+        for write in self.destinations:
+            write(line)
 
 
-def event_log(path: str) -> Callable[..., None]:
-    """Return a function that adds an event to the audit log at `path`. Use it for events that are not requests.
-
-    The keyword arguments of that function become the fields of the JSON line.
-    """
-    return partial(_event, AuditFile(path).write)
+@lru_cache(maxsize=256)
+def _recurring(*values: str) -> str:
+    names = ("remote_address", "principal", "access_key", "via", "method", "operation", "bucket")
+    return "".join(map(_uncached, names, values))
 
 
-def _event(write: Callable[[bytes], None], **fields: str) -> None:
-    named = {name: value for name, value in fields.items() if value}
-    write(_encode({"time": timestamp(), **named}).encode() + b"\n")
-
-
-def _record(write: Callable[[bytes], None], request: FinishedRequest, seconds: float) -> None:
-    fields = {
-        "time": timestamp(),
-        "request_id": request.request_id,
-        "remote_address": request.remote_address,
-        "principal": request.principal.name,
-        "access_key": request.principal.access_key,
-        "method": request.method,
-        "operation": request.operation,
-        "bucket": request.bucket,
-        "key": request.key,
-        "status": request.status,
-        "code": request.code,
-        "bytes_in": request.bytes_in,
-        "bytes_out": request.bytes_out,
-        "ms": round(seconds * 1_000, 3),
-        "broken_by": request.broken_by,
-    }
-    write(_encode({name: value for name, value in fields.items() if value != ""}).encode() + b"\n")
+def _version(version_id: str, delete_marker: str) -> str:
+    return _uncached("version_id", version_id) + json_field("delete_marker", delete_marker)

@@ -10,10 +10,12 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from bleepstore.domain.identities import ARN_PREFIX, Actor
-from bleepstore.observe.audit import event_log
+
+if TYPE_CHECKING:
+    from bleepstore.observe.audit import AuditLog
 
 TARGET_MAX_CHARS: Final = 256
 
@@ -32,18 +34,16 @@ def log_identity(by: Actor, action: str, target: str, code: str = "") -> None:
     _log.info(_event(code), extra=_fields(by, action, target, code))
 
 
-def identity_log(audit_file: str, count: Callable[[str, str], object] | None) -> IdentityLog:
+def identity_log(audit: AuditLog | None, count: Callable[[str, str], object] | None) -> IdentityLog:
     """Return the function that logs IAM changes.
 
-    `audit_file` is the audit log's path, or empty if there is no audit log. If `count` is given, it is called with the
-    action and the outcome ("changed" or "refused") to update the metric.
+    If `count` is given, it is called with the action and the outcome ("changed" or "refused") to update the metric.
     """
-    audit = event_log(audit_file) if audit_file else None
 
     def log(by: Actor, action: str, target: str, code: str = "") -> None:
         log_identity(by, action, target, code)
         if audit is not None:
-            audit(event=_event(code), **_fields(by, action, target, code))
+            audit.event(event=_event(code), **_fields(by, action, target, code))
         if count is not None:
             count(action, "refused" if code else "changed")
 

@@ -28,6 +28,7 @@ from bleepstore import runtime
 from bleepstore.util.logins import masked_in
 
 if TYPE_CHECKING:
+    from bleepstore.domain.errors import Denial
     from bleepstore.domain.principals import Principal
 
 ROOT_LOGGER = "bleepstore"
@@ -59,6 +60,10 @@ class FinishedRequest(Protocol):
     principal: Principal
     remote_address: str
     broken_by: str  # "server" or "client" if the response was not sent to its end, or ""
+    denial: Denial | None
+    version_id: str
+    delete_marker: str  # "created", "removed" or ""
+    via: str
 
 
 RequestLog = Callable[[FinishedRequest, float], None]  # takes a request and its duration in seconds
@@ -144,7 +149,8 @@ def _request_text(level: str, request: FinishedRequest, ms: float) -> str:
         f"{timestamp()} {level} request.finished request_id={request.request_id} operation={request.operation}"
         f"{_field('bucket', request.bucket[:BUCKET_CHARS_MAX])}"
         f"{f' key={key if _PLAIN_KEY(key) else _quoted(key)}' if key else ''} status={request.status}"
-        f"{request.code and _field('code', request.code)} bytes_in={request.bytes_in} bytes_out={request.bytes_out} ms={ms:.3f}"
+        f"{request.code and failure(_field, request.code, request.denial)}"
+        f" bytes_in={request.bytes_in} bytes_out={request.bytes_out} ms={ms:.3f}"
         f"{_caller(request.principal.name, request.remote_address)}"
         f"{request.broken_by and _field('broken_by', request.broken_by)}\n"
     )
@@ -158,12 +164,18 @@ def _request_json(level: str, request: FinishedRequest, ms: float) -> str:
     return (
         f'{{"time": "{timestamp()}", "level": "{level}", "event": "request.finished", '
         f'"request_id": "{request.request_id}", "operation": "{request.operation}"'
-        f"{_json_field('bucket', request.bucket[:BUCKET_CHARS_MAX])}{_json_field.__wrapped__('key', request.key)}, "
-        f'"status": {request.status}{request.code and _json_field("code", request.code)}, "bytes_in": {request.bytes_in}, '
+        f"{json_field('bucket', request.bucket[:BUCKET_CHARS_MAX])}{json_field.__wrapped__('key', request.key)}, "
+        f'"status": {request.status}{request.code and failure(json_field, request.code, request.denial)}, '
+        f'"bytes_in": {request.bytes_in}, '
         f'"bytes_out": {request.bytes_out}, "ms": {ms:.3f}'
-        f"{_json_field('principal', request.principal.name)}{_json_field('remote_address', request.remote_address)}"
-        f"{request.broken_by and _json_field('broken_by', request.broken_by)}}}\n"
+        f"{json_field('principal', request.principal.name)}{json_field('remote_address', request.remote_address)}"
+        f"{request.broken_by and json_field('broken_by', request.broken_by)}}}\n"
     )
+
+
+def failure(field: Callable[[str, str], str], code: str, denial: Denial | None) -> str:
+    """Format an error's code and, if access was denied, the action, the resource and the reason."""
+    return field("code", code) + ("" if denial is None else "".join(map(field, denial._fields, denial)))
 
 
 # Bucket names, user names and addresses recur, so their formatted fields are cached. The cache is small, because
@@ -179,7 +191,7 @@ def _caller(name: str, address: str) -> str:
 
 
 @lru_cache(maxsize=256)
-def _json_field(name: str, value: str) -> str:
+def json_field(name: str, value: str) -> str:
     return f', "{name}": {_encode(_truncate(value))}' if value else ""
 
 

@@ -6,6 +6,7 @@ from collections.abc import Collection
 from contextlib import suppress
 
 from bleepstore.auth.authz import resource as access
+from bleepstore.core import object_log
 from bleepstore.core.buckets.public_access import refuse_public_acl
 from bleepstore.core.encryption.selection import choose_encryption, is_md5
 from bleepstore.core.maintenance.move_rows import Rows
@@ -17,6 +18,7 @@ from bleepstore.domain.config.names import LIFECYCLE
 from bleepstore.domain.config.replication import Rule, rules_of
 from bleepstore.domain.encryption import SSE_C, SSE_KMS, EncryptionSpec
 from bleepstore.domain.errors import NoSuchBucket, QuotaExceeded
+from bleepstore.domain.object_records import DELETE, WRITE, ObjectRecord
 from bleepstore.domain.types import Bucket, NewVersion, Tags, Version, Versioning
 from bleepstore.replication import unsent
 from bleepstore.replication.comparison import metadata_of
@@ -42,6 +44,7 @@ class LocalBucket(Destination):
             raise Rejected(slashes.refusal(bucket, version.key).message)
         if version.is_delete_marker:
             replicas.add_marker(store, bucket, version.key, version.version_id, version.modified_ms, bucket.owner_id)
+            self._audit(DELETE, "DeleteObject", bucket, ObjectRecord(version.key, marker_id=version.version_id))
         elif self._find(version) is None:
             if version.lock is not None and object_lock.DOCUMENT not in bucket.documents:
                 raise Rejected("the destination bucket does not have Object Lock")
@@ -49,6 +52,9 @@ class LocalBucket(Destination):
                 replicas.publish(store, bucket, self._replica(bucket, version, rule))
             except QuotaExceeded as error:
                 raise Unavailable(error.message) from None
+            self._audit(
+                WRITE, "PutObject", bucket, ObjectRecord(version.key, version.version_id, None, version.size_bytes)
+            )
         return ""
 
     def update(self, version: Version, copy_id: str, rule: Rule, subjects: Collection[str]) -> None:
@@ -66,7 +72,11 @@ class LocalBucket(Destination):
     def delete(self, key: str, version_id: str) -> None:
         bucket = self._bucket()
         replicas.check_removal(self._store, bucket, key, version_id)
-        write.delete_object(self._store, bucket.name, key, version_id, bucket.owner_id, None)
+        removed = write.delete_object(self._store, bucket.name, key, version_id, bucket.owner_id, None)
+        self._audit(DELETE, "DeleteObject", bucket, ObjectRecord.of_delete(key, version_id, removed))
+
+    def _audit(self, event: str, operation: str, bucket: Bucket, record: ObjectRecord) -> None:
+        object_log.audit(self._store, event, operation, bucket.name, [record], "replication")
 
     def describe(self, version: Version, copy_id: str) -> Found | None:
         bucket, replica = self._bucket(), self._find(version)

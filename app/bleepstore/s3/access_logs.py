@@ -9,26 +9,23 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Iterable
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 from urllib.parse import unquote
 
 from bleepstore.auth.authz import resource as access
-from bleepstore.core import lookup
 from bleepstore.core.access_logs.config import source_of
 from bleepstore.core.access_logs.spool import Spool, SpooledRecord
 from bleepstore.core.store import Store
 from bleepstore.domain.config.access_logs import ABSENT, DOCUMENT, Record
-from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import HOST_ID
-from bleepstore.domain.types import Bucket, Lookup
+from bleepstore.domain.object_records import ObjectRecord
+from bleepstore.domain.types import Bucket
 from bleepstore.runtime import paced
 from bleepstore.s3.access import authorize
 from bleepstore.s3.outcome import Outcome, Protocols
 from bleepstore.s3.request import Headers, S3Request
 from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
-from bleepstore.s3.xml.results import Deleted, NotDeleted
 
 WEBSITE_OPERATIONS: Final = ("GetWebsiteObject", "HeadWebsiteObject")
 
@@ -177,63 +174,24 @@ def _record(
     )
 
 
-def log_deletions(request: S3Request, outcomes: Iterable[Deleted | NotDeleted]) -> None:
-    """Log a record for each key of a DeleteObjects request. Call this only if the bucket has access logging."""
-    common = _additional_record(request, request.bucket, "BATCH.DELETE.OBJECT")
-    records = []
-    for outcome in outcomes:
-        error = outcome.error if isinstance(outcome, NotDeleted) else None
-        status, code = (204, None) if error is None else (error.status, error.code)
-        records.append(common._replace(key=outcome.key, version_id=outcome.version_id, status=status, error_code=code))
-    _store(request, request.bucket, records)
-
-
-def look_up_source(request: S3Request, bucket: str, key: str, version_id: str | None) -> Lookup:
-    """Look up the source object of a copy, and check that the caller may read it.
-
-    If the source bucket has access logging, also log the read. Otherwise this is the same as
-    `authorize.look_up_source`.
-    """
-    try:
-        found = authorize.look_up_source(request, bucket, key, version_id)
-    except S3Error as error:
-        with suppress(S3Error):
-            _log_source(request, Lookup(lookup.bucket(request.store, bucket), None), key, version_id, error)
-        raise
-    _log_source(request, found, key, version_id, None)
-    return found
-
-
-def _log_source(request: S3Request, found: Lookup, key: str, version_id: str | None, error: S3Error | None) -> None:
-    if DOCUMENT not in found.bucket.documents:
-        return
-    name = "REST.COPY.PART_GET" if request.rule.operation == "UploadPartCopy" else "REST.COPY.OBJECT_GET"
-    record = _additional_record(request, found.bucket, name)._replace(
-        key=key,
-        version_id=version_id,
-        status=200 if error is None else error.status,
-        error_code=None if error is None else error.code,
-        object_size=None if found.version is None else found.version.size_bytes,
-    )
-    _store(request, found.bucket, [record])
-
-
-def _additional_record(request: S3Request, bucket: Bucket, name: str) -> Record:
-    """Return an extra access log record for a request, with only the bucket, client and time details filled in.
-
-    Some requests produce records in addition to their main record. A copy has an extra record for reading its source,
-    and DeleteObjects has one for each object key.
-    """
+def log_objects(request: S3Request, bucket: Bucket, name: str, event: str, objects: Iterable[ObjectRecord]) -> None:
+    """Log a record for each object, besides the request's own. The bucket must have access logging."""
     raw_target = f"{request.target.raw_path}?{request.target.raw_query}"
-    return _record(bucket, name, request.store.now_ms(), request, request.headers, raw_target, request.protocols)
-
-
-def _store(request: S3Request, bucket: Bucket, records: Iterable[Record]) -> None:
+    common = _record(bucket, name, request.store.now_ms(), request, request.headers, raw_target, request.protocols)
     spool, source = request.store.access_logs, source_of(bucket, bucket.documents[DOCUMENT])
-    if spool is not None:
-        spool.add(
-            [SpooledRecord(source, record.time_ms, record.request_id, record.line()) for record in paced(records)]
+
+    def spooled(each: ObjectRecord) -> SpooledRecord:
+        record = common._replace(
+            key=each.key,
+            version_id=each.version_id,
+            status=each.status(event),
+            error_code=each.error.code if each.error else None,
+            object_size=each.size_bytes,
         )
+        return SpooledRecord(source, record.time_ms, record.request_id, record.line())
+
+    if spool is not None:
+        spool.add([spooled(each) for each in paced(objects)])
 
 
 def operation(outcome: Outcome, raw_target: str, headers: Headers) -> str:

@@ -64,7 +64,7 @@ class ErrorResponder:
         if self._failures is not None:
             error = self._failures.judge(error, outcome.remote_address)
         error = unless_unknown(error, self._store)
-        outcome.code = error.code
+        outcome.fail_with(error)
         if api is not None:
             return api.wire.rejection(error, incoming, outcome.request_id)
         add_context(error, incoming.headers, outcome)

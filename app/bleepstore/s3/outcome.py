@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from time import perf_counter
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
-from bleepstore.domain.errors import InternalError, S3Error
+from bleepstore.domain.errors import AccessDenied, Denial, InternalError, S3Error
 from bleepstore.domain.principals import ANONYMOUS, Principal
 
 if TYPE_CHECKING:
@@ -17,17 +17,19 @@ if TYPE_CHECKING:
 class Protocols(NamedTuple):
     """The HTTP version, TLS version and cipher suite of a request. The last two are None without TLS.
 
-    `client_tls` is the value of s3:TlsVersion, such as "1.3". It is also None if the peer is a trusted proxy.
+    `client_tls` is the value of s3:TlsVersion, such as "1.3". It is also None if the peer is a trusted proxy. `via` names the
+    part of this server that has sent the request, if any, for the audit log.
     """
 
     http: str = "HTTP/1.1"
     tls_version: str | None = None
     cipher_suite: str | None = None
     client_tls: str | None = None
+    via: str = ""
 
 
 PLAIN: Final = (Protocols("HTTP/1.0"), Protocols())  # without TLS; indexed by the HTTP minor version
-INTERNAL: Final = Protocols()  # this very instance marks the requests of batch jobs and state files
+INTERNAL: Final = Protocols(via="job")  # this very instance marks the requests of batch jobs and state files
 
 
 def over_tls(
@@ -90,6 +92,16 @@ class Outcome:
     filters: Callable[[str], Sequence[str]] | None = None
     incoming: Arrived | None = None  # set while the request is running; `admin top` finds the request by this
     first_byte_s: float | None = None  # the time from `started` to the beginning of the response
+    denial: Denial | None = None
+    # Set if there is an audit log.
+    version_id: str = ""
+    delete_marker: str = ""
+    via: str = ""
+
+    def fail_with(self, error: S3Error) -> None:
+        self.code = error.code
+        if isinstance(error, AccessDenied):
+            self.denial = error.explained
 
 
 Recorder = Callable[[Outcome, float], None]  # takes an outcome and the duration in seconds
@@ -148,7 +160,9 @@ class RequestTracker:
         """Record that the response cannot be sent to its end. The first cause counts."""
         outcome = self.outcome
         if not outcome.broken_by:
-            outcome.broken_by, outcome.code = broken_by, outcome.code if error is None else error.code
+            outcome.broken_by = broken_by
+            if error is not None:
+                outcome.fail_with(error)
 
     def end(self, sent_bytes: int) -> None:
         """Record the end of the response, complete or not. `sent_bytes` is the number of body bytes sent."""

@@ -114,6 +114,7 @@ class Pipeline:
         self._proxies = settings.proxies
         self._origins = settings.cors_origins
         self._record = record
+        self._is_audited = store.audit is not None
         self._counts = counts
         self._unhashed = UnhashedBodies(store.monotonic)
         self._noted = store.features[last_use.UseRecorder].noted
@@ -240,6 +241,7 @@ class Pipeline:
             outcome.remote_address = self._proxies.client(incoming.headers, incoming.remote_address)
         if self._settings.traces:
             outcome.traceparent = incoming.headers.get("traceparent") or ""
+        outcome.via = incoming.protocols.via
         return RequestTracker(outcome, self._counts, self._record)
 
     def refuse(self, error: S3Error, incoming: Incoming, outcome: Outcome) -> S3Response:
@@ -302,6 +304,8 @@ class Pipeline:
         store, rule, found = self._store, request.rule, request.looked_up
         if found is None:
             found = request.looked_up = look_up_target(request)
+        if self._is_audited and found is not None and found.bucket.versioning and outcome.key:
+            outcome.version_id = request.version_id or (found.version.version_id if found.version else "")
         if found is not None:
             try:
                 if rule.copies or (SLASHES in found.bucket.documents and _may_have_slashes(request)):
@@ -320,6 +324,8 @@ class Pipeline:
             outcome.operation = request.operation or rule.operation
             if request.posted is not None:
                 outcome.principal, outcome.key = request.posted
+        if self._is_audited and rule.effect > _READ:
+            _note_written_version(outcome, request, response)
         if store.encrypted_at_rest and rule.operation in OBJECT_DATA_OPERATIONS:
             add_encrypted_at_rest(response)
         if self._origins or (found is not None and documents.CORS in found.bucket.documents):
@@ -434,6 +440,14 @@ def _service_of(incoming: Incoming, rule: Rule | None) -> str:
 def _may_have_slashes(request: S3Request) -> bool:
     name = request.target.key or request.query.get("prefix") or ""
     return name[:1] == "/" or "//" in name
+
+
+def _note_written_version(outcome: Outcome, request: S3Request, response: S3Response) -> None:
+    for name, value in response.headers:
+        if name == "x-amz-version-id":
+            outcome.version_id = value
+        elif name == "x-amz-delete-marker" and request.method == "DELETE":
+            outcome.delete_marker = "removed" if request.version_id else "created"
 
 
 def _admit(request: S3Request) -> None:

@@ -302,6 +302,10 @@ class S3Request:
         return self.protocols is INTERNAL
 
     @property
+    def via(self) -> str:
+        return self.protocols.via
+
+    @property
     def user_agent(self) -> str:
         return self.headers.get("user-agent") or ""
 

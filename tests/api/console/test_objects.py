@@ -78,7 +78,10 @@ def test_archive_names_the_object_that_cannot_be_read(site):
     bucket = site.bucket({"team/a": bytes(100_000), "team/z": b""})
     denial = {"Effect": "Deny", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{bucket}/team/z"}
     response = site.client(site.user(*in_folder(bucket, "team/"), denial)).post(at(bucket, "/archive"), item="team/")
-    assert (response.status_code, response.text) == (403, "team/z cannot be read. Your permissions do not allow this.")
+    assert (response.status_code, response.text) == (
+        403,
+        "team/z cannot be read. Your permissions do not allow this. It needs s3:GetObject.",
+    )
 
 
 @pytest.mark.full

@@ -13,7 +13,7 @@ PARTS = {
     "administration": "admin",
     "appends": "metadata.sql.append s3.views.objects.append",
     "archives": "core.archives s3.views.objects.archives",
-    "audit log": "observe.audit",
+    "audit log": "bootstrap.audit_factory events.audit observe.audit observe.audit_file",
     "backups": "backup metadata.engines.postgres_backup metadata.sqlite.long_reads metadata.sqlite.rqlite_format"
     " metadata.sqlite.safety_copy metadata.sqlite.snapshot",
     "backups in S3": "backup.repositories.s3",

@@ -17,7 +17,8 @@ from bleepstore import runtime
 from bleepstore.admin.minio import call as minio_call
 from bleepstore.auth import post_policy
 from bleepstore.auth.authz import admin_actions
-from bleepstore.auth.authz.identity_policies import S3_ARN, IdentityPolicies
+from bleepstore.auth.authz.identity_policies import IdentityPolicies
+from bleepstore.auth.authz.requirements import S3_ARN
 from bleepstore.core.identities import policies, users
 from bleepstore.core.identities.attachments import attach_policy
 from bleepstore.core.identities.directory import Identities

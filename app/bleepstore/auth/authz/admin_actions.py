@@ -7,14 +7,15 @@ or it has both "Action": "*" and "Resource": "*".
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-from bleepstore.auth.authz.identity_policies import S3_ARN, IdentityPolicies
+from bleepstore.auth.authz.identity_policies import IdentityPolicies
+from bleepstore.auth.authz.requirements import S3_ARN
 from bleepstore.domain.policy.model import Policy, Statement
 from bleepstore.domain.policy.patterns import Pattern, Values, no_values
 
-_PREFIX: Final = "admin:"
+PREFIX: Final = "admin:"
 _ALL_OF_S3: Final = f"{S3_ARN}*"  # the resource that MinIO's policies use for admin actions, if they name one
 
 
@@ -24,20 +25,23 @@ def allow(own_policies: IdentityPolicies, action: str, values: Values) -> bool:
     The identity's policies must allow the action. So must each set of policies that restricts the identity, such as a
     session policy or a permissions boundary. A Deny in any of them rejects the action.
     """
-    sets = own_policies.limits if own_policies.policies is None else (own_policies.policies, *own_policies.limits)
-    return all(_allow(own_policies.each(policies), action.lower(), values) for policies in sets)
+    return all(_allow(own_policies.each(policies), action.lower(), values) for policies in own_policies.sets())
+
+
+def applying(policy: Policy, action: str, values: Values) -> Iterator[Statement]:
+    """Yield the statements that allow or deny an admin action, which is given in lower case."""
+    for each in policy.statements:
+        if (
+            each.actions.holds(action)
+            and _covers(each, action, values)
+            and all(condition.holds(values) for condition in each.conditions)
+        ):
+            yield each
 
 
 def _allow(policies: Iterable[Policy], action: str, values: Values) -> bool:
-    applying = [
-        statement
-        for policy in policies
-        for statement in policy.statements
-        if statement.actions.holds(action)
-        and _covers(statement, action, values)
-        and all(condition.holds(values) for condition in statement.conditions)
-    ]
-    return bool(applying) and not any(statement.denies for statement in applying)
+    found = [each for policy in policies for each in applying(policy, action, values)]
+    return bool(found) and not any(each.denies for each in found)
 
 
 def _covers(statement: Statement, action: str, values: Values) -> bool:
@@ -49,7 +53,7 @@ def _covers(statement: Statement, action: str, values: Values) -> bool:
     """
     actions, resources = statement.actions, statement.resources
     is_named = not actions.negated and any(
-        text.startswith(_PREFIX) and Pattern(text).matches(action, no_values) for text in actions.texts
+        text.startswith(PREFIX) and Pattern(text).matches(action, no_values) for text in actions.texts
     )
     is_everywhere = resources.asked_by(values)(_ALL_OF_S3)
     if statement.denies:

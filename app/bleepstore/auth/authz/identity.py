@@ -17,8 +17,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from bleepstore.auth.authz import resource
-from bleepstore.auth.authz.identity_policies import S3_ARN, IdentityPolicies
-from bleepstore.auth.authz.requirements import ALSO_NEEDS
+from bleepstore.auth.authz.identity_policies import IdentityPolicies
+from bleepstore.auth.authz.requirements import ALSO_NEEDS, S3_ARN
 from bleepstore.auth.authz.resource import RequestContext
 from bleepstore.domain.policy.model import ALLOWED, DENIED, Verdict
 from bleepstore.domain.policy.patterns import Values, no_values

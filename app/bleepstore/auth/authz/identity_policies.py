@@ -5,21 +5,70 @@ Source: "Policy evaluation logic", AWS IAM user guide; specs/identities.md.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import repeat
+from typing import Final, NamedTuple
 
-from bleepstore.domain.policy.model import ALLOWED, DENIED, SILENT, Policy, PolicyEvaluator, Verdict, verdict_of
+from bleepstore.auth.authz.requirements import S3_ARN
+from bleepstore.domain.policy.model import (
+    ALLOWED,
+    DENIED,
+    SILENT,
+    Policy,
+    PolicyEvaluator,
+    Statement,
+    Verdict,
+    verdict_of,
+)
 from bleepstore.domain.policy.patterns import Values
 from bleepstore.domain.policy.replicas import ReplicaSender
 from bleepstore.domain.principals import Principal
 from bleepstore.runtime import paced
 
-S3_ARN = "arn:aws:s3:::"
 _CACHE_MAX = 64  # cached decisions per identity; small, because a process may cache thousands of identities
 # If an identity's policies are longer than this in total, evaluation yields to other requests between policies.
 YIELD_ABOVE_CHARS = 32_768
 
 # Takes a resource's ARN, and a lookup function for the condition keys whose values were not known in advance.
 Decide = Callable[[str, Values | None], Verdict]
+
+
+# The kinds of policy sets, as AWS's messages call them. An access key's own policy counts as a session policy.
+IDENTITY_BASED: Final = "identity-based policy"
+SESSION: Final = "session policy"
+BOUNDARY: Final = "permissions boundary"
+
+
+class Source(NamedTuple):
+    """Where a policy is stored. A policy that is part of a credential has no name."""
+
+    name: str = ""
+    holder_kind: str = ""  # user, group or role
+    holder: str = ""
+    is_inline: bool = False
+
+    @property
+    def described(self) -> str:
+        if not self.name:
+            return "the policy of the access key or session"
+        whose = f" of the group {self.holder}" if self.holder_kind == "group" else ""
+        return f"the {'inline ' if self.is_inline else ''}policy {self.name}{whose}"
+
+
+class Match(NamedTuple):
+    source: Source
+    statement: Statement
+
+
+class PolicySet(list[Policy]):
+    """Policies with their sources. A compiled policy has no name, because all policies with its text share it."""
+
+    __slots__ = ("kind", "sources")
+
+    def __init__(self, kind: str, named: Iterable[tuple[Source, Policy]]) -> None:
+        pairs = list(named)
+        super().__init__(policy for _, policy in pairs)
+        self.kind, self.sources = kind, [source for source, _ in pairs]
 
 
 class IdentityPolicies:
@@ -86,7 +135,7 @@ class IdentityPolicies:
         action.
         """
         rule = _YieldingRuling if self.is_long else _ruling
-        return any(rule(policies, principal, action, values, late).verdict(arn) is DENIED for policies in self._sets())
+        return any(rule(policies, principal, action, values, late).verdict(arn) is DENIED for policies in self.sets())
 
     def allow_below(self, principal: Principal, action: str, bucket: str) -> bool:
         """Return whether the action is certainly allowed on every object in the bucket, in any request context."""
@@ -98,7 +147,7 @@ class IdentityPolicies:
                 self._cache.clear()
             cached = self._cache[action, bucket] = all(
                 _allow_below(self.each(policies), principal, action.lower(), f"{S3_ARN}{bucket}/")
-                for policies in self._sets()
+                for policies in self.sets()
             )
         return cached
 
@@ -110,7 +159,7 @@ class IdentityPolicies:
         cached = self._cache.get((action, ""))
         if cached is None:
             statements = (
-                each for policies in self._sets() for policy in self.each(policies) for each in policy.statements
+                each for policies in self.sets() for policy in self.each(policies) for each in policy.statements
             )
             lower = action.lower()
             cached = self._cache[action, ""] = any(
@@ -125,12 +174,21 @@ class IdentityPolicies:
         request, while the object keys are still unknown.
         """
         return all(
-            any(policy.might_allow(principal, action) for policy in self.each(policies)) for policies in self._sets()
+            any(policy.might_allow(principal, action) for policy in self.each(policies)) for policies in self.sets()
         )
+
+    def matches(self, policies: Sequence[Policy], applying: Callable[[Policy], Iterable[Statement]]) -> Iterator[Match]:
+        """Yield the statements that `applying` finds in one of the `sets`."""
+        sources = policies.sources if isinstance(policies, PolicySet) else repeat(Source())
+        for source, policy in zip(sources, self.each(policies), strict=False):
+            yield from (Match(source, each) for each in applying(policy))
+
+    def kind_of(self, policies: Sequence[Policy]) -> str:
+        return policies.kind if isinstance(policies, PolicySet) else IDENTITY_BASED
 
     def all_policies(self) -> list[Policy]:
         """Return the policies that grant permissions, and those that limit them."""
-        return [policy for each in self._sets() for policy in each]
+        return [policy for each in self.sets() for policy in each]
 
     def each(self, policies: Sequence[Policy]) -> Iterable[Policy]:
         """Return an iterable over `policies`.
@@ -140,7 +198,7 @@ class IdentityPolicies:
         """
         return paced(policies) if self.is_long else policies
 
-    def _sets(self) -> Sequence[Sequence[Policy]]:
+    def sets(self) -> Sequence[Sequence[Policy]]:
         """Return the sets of policies to evaluate. An action is allowed only if every set allows it.
 
         Each entry in `limits` is one set. If `policies` is not None, it is a further set.

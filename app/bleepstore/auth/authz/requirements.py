@@ -6,6 +6,8 @@ import enum
 
 from bleepstore.domain.acl import Permission
 
+S3_ARN = "arn:aws:s3:::"
+
 
 class Requirement(enum.IntEnum):
     """The kinds of ownership or ACL permission that an action can require.

@@ -155,7 +155,7 @@ def policy_on_keys(
     policy = bucket_policy(bucket)
     if policy is None:
         return lambda _key, _values: None
-    if _is_blocked(principal, bucket, policy):
+    if is_blocked(principal, bucket, policy):
         return lambda _key, _values: False
     needs_version = ACTIONS.get(action) in OBJECT_REQUIREMENTS
     decisions = {model.Verdict.DENIED: False, model.Verdict.ALLOWED: not needs_version, model.Verdict.SILENT: None}
@@ -264,7 +264,7 @@ def might_permit(principal: Principal, action: str, bucket: Bucket) -> bool:
     is read.
     """
     policy = bucket_policy(bucket)
-    if policy is not None and _is_blocked(principal, bucket, policy):
+    if policy is not None and is_blocked(principal, bucket, policy):
         return False
     if principal.member is not None and principal.member.might_permit(principal, action, bucket):
         return True
@@ -320,7 +320,7 @@ def by_policy(
     context: RequestContext | None,
 ) -> bool | None:
     """Return whether the bucket policy allows the action, or None if the policy does not decide."""
-    policy = None if _is_above_policy(principal, action, bucket) else bucket_policy(bucket)
+    policy = None if is_above_policy(principal, action, bucket) else bucket_policy(bucket)
     if policy is None:
         return None
     if context is None and policy.asks_request:
@@ -339,7 +339,7 @@ def by_policy(
     return True
 
 
-def _is_above_policy(principal: Principal, action: str, bucket: Bucket) -> bool:
+def is_above_policy(principal: Principal, action: str, bucket: Bucket) -> bool:
     """Return whether the bucket policy must be ignored for this caller and action.
 
     A bucket policy has limited control over who may get, put or delete it. It cannot deny these three actions to the
@@ -372,7 +372,7 @@ def _verdict(
     key: str | None,
     context: RequestContext | None,
 ) -> Verdict:
-    if _is_blocked(principal, bucket, policy):
+    if is_blocked(principal, bucket, policy):
         return model.Verdict.DENIED
     resource = bucket.name if key is None else f"{bucket.name}/{key}"
     if context is None or not policy.asks_request:
@@ -381,7 +381,7 @@ def _verdict(
     return policy.verdict(principal, action, resource, values, context.late_keys())
 
 
-def _is_blocked(principal: Principal, bucket: Bucket, policy: Policy) -> bool:
+def is_blocked(principal: Principal, bucket: Bucket, policy: Policy) -> bool:
     """Return whether RestrictPublicBuckets denies the caller all access because the bucket policy is public."""
     return (
         BLOCK_DOCUMENT in bucket.documents
@@ -411,6 +411,14 @@ def values_of(
     if abac.DOCUMENT not in documents:
         return value
     return lambda name: abac.bucket_tag(documents, name) if abac.is_bucket_tag(name) else value(name)
+
+
+def imagined_version(bucket: Bucket, key: str) -> Version:
+    """Return an object that the bucket's owner might store, with which to ask about a key that has none."""
+    return Version(
+        bucket=bucket.name, key=key, version_id="null", sequence=0, is_current=True, is_delete_marker=False,
+        owner_id=bucket.owner_id, modified_ms=0,
+    )  # fmt: skip
 
 
 def without_policy(bucket: Bucket) -> Bucket:

@@ -48,6 +48,9 @@ def check(config: Config, given: Mapping[str, Given]) -> None:
     _check_openid(config, given)
     _check_masks(config, given)
     _check_default_credentials(config)
+    for each in config.observability.audit_targets:
+        if dict(each.options).get("format", "stream") != "stream":
+            raise ConfigError(f"observability.audit_targets: {each.name}.format must be stream; the others hold events")
     if config.queue.enabled:
         from bleepstore.config.values.queue_target import target_of
 

@@ -134,7 +134,11 @@ def _named_files(config: Config, given: Mapping[str, Given]) -> Iterator[tuple[s
     storage = config.storage
     values = [(each.path, each.default) for each in walk(config)]
     values += [each for backend in storage.backends for each in backend.values]
-    values += [each for target in config.notifications.targets for each in target.options]
+    values += [
+        each
+        for target in (*config.notifications.targets, *config.observability.audit_targets)
+        for each in target.options
+    ]
     values += [(f"{each.name}.gcp.credentials_file", each.gcp.credentials_file) for each in storage.origins]
     for entry in given.values():  # parsed users and targets no longer know the files of their secrets
         for item in entry.value if isinstance(entry.value, list) else ():

@@ -28,7 +28,9 @@ def with_file_paths(
     for name, entry in given.items():
         if entry.rank != FILE:
             continue
-        if name in ("auth.users", "notifications.targets") and isinstance(entry.value, list):
+        if name in ("auth.users", "notifications.targets", "observability.audit_targets") and isinstance(
+            entry.value, list
+        ):
             resolved[name] = replace(entry, value=[_item(item, search_dirs) for item in entry.value])
         elif isinstance(settings[name].kind, FilePath) and name not in DATA_PATHS and isinstance(entry.value, str):
             resolved[name] = replace(entry, value=_resolved(entry.value, search_dirs))

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Any, Final
 
-from bleepstore.auth.authz.identity_policies import S3_ARN
+from bleepstore.auth.authz.requirements import S3_ARN
 from bleepstore.console import gateway
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.domain.names import broken_bucket_rule, shown
@@ -34,11 +34,9 @@ ADMIN_ACTIONS: Final = tuple(
     )
 )  # fmt: skip
 
-_ACTIONS: Final = spelling.Vocabulary(
-    "action",
-    (*spelling.S3_ACTIONS, *ADMIN_ACTIONS, "iam:PassRole", *(f"iam:{name}" for name in iam.ACTIONS)),
-    ("s3:", "admin:", "iam:"),
-)
+_KNOWN: Final = (*spelling.S3_ACTIONS, *ADMIN_ACTIONS, "iam:PassRole", *(f"iam:{name}" for name in iam.ACTIONS))
+CHECKED_ACTIONS: Final = (*_KNOWN, "sts:AssumeRole", "sts:GetFederationToken", "kms:Decrypt", "kms:GenerateDataKey")
+_ACTIONS: Final = spelling.Vocabulary("action", _KNOWN, ("s3:", "admin:", "iam:"))
 _PLACEHOLDER: Final = re.compile(r"\$\{[^${}]*\}|[*?]")
 # What the messages of AWS leave open, by their beginning.
 _ADVICE: Final = {

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
-from bleepstore.auth.authz.identity_policies import S3_ARN
+from bleepstore.auth.authz.requirements import S3_ARN
 
 VERSION: Final = "2012-10-17"
 

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, Final
 
 import flask
 
 from bleepstore.console import forms
 from bleepstore.console.access.choices import names_of, page_of
+from bleepstore.console.access.policy_checks import CHECKED_ACTIONS
 from bleepstore.console.errors import Failure, attempt, reworded
 from bleepstore.console.gateway import admin
 from bleepstore.console.pages import done, render
+from bleepstore.domain.policy.actions import ON_BUCKETS, ON_OBJECTS
 
 bp = flask.Blueprint("users", __name__)
+
+_COMMON_ACTIONS: Final = {
+    "s3:GetObject": "Read", "s3:PutObject": "Write", "s3:DeleteObject": "Delete", "s3:ListBucket": "List",
+}  # fmt: skip
 
 
 @bp.get("/users")
@@ -59,16 +65,19 @@ def delete() -> flask.Response:
 
 @bp.get("/check")
 def check() -> str:
-    decision = attempt(_decision) if forms.exact("path") else None
-    return render("access/check", decision=decision, users=names_of("users"))
+    decision = attempt(_decision) if forms.exact("path") or forms.text("action") else None
+    actions = _COMMON_ACTIONS | {each: each for each in sorted(CHECKED_ACTIONS) if each not in _COMMON_ACTIONS}
+    return render("access/check", decision=decision, users=names_of("users"), actions=actions)
 
 
 def _decision() -> Any:
     user, action = forms.required("user"), forms.text("action")
+    if action and action not in ON_BUCKETS and action not in ON_OBJECTS:
+        return admin("GET", "users", user, "access", query={"resource": forms.text("path"), "action": action})
     bucket, _, key = forms.exact("path").removeprefix("s3://").lstrip("/").partition("/")
     if not bucket.strip():
         raise Failure("Path must begin with the name of a bucket.")
-    if not key and action != "s3:ListBucket":
+    if not key and action not in ON_BUCKETS:
         raise Failure(f"Path must name an object for this action, as in {bucket}/file.txt.")
     with reworded({"NoSuchBucket": f"Path begins with {bucket}, but there is no such bucket."}):
         return admin("GET", "users", user, "access", query={"bucket": bucket, "key": key, "action": action})

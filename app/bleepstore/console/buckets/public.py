@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 import flask
 
-from bleepstore.auth.authz.identity_policies import S3_ARN
+from bleepstore.auth.authz.requirements import S3_ARN
 from bleepstore.console import forms, gateway
 from bleepstore.console.access import anonymous, policy_checks
 from bleepstore.console.access.anonymous import DOWNLOAD, DOWNLOAD_VERSION, LISTINGS, Anonymous, Exposure

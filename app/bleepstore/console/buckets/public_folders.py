@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
-from bleepstore.auth.authz.identity_policies import S3_ARN
+from bleepstore.auth.authz.requirements import S3_ARN
 from bleepstore.console.access.anonymous import LISTINGS, LOCATION, head_of
 from bleepstore.domain.policy.actions import ON_BUCKETS, ON_OBJECTS
 from bleepstore.domain.policy.conditions import as_list

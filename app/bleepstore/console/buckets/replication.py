@@ -6,7 +6,7 @@ from typing import Final
 
 import flask
 
-from bleepstore.auth.authz.identity_policies import S3_ARN
+from bleepstore.auth.authz.requirements import S3_ARN
 from bleepstore.console import forms, gateway, xml
 from bleepstore.console.buckets.rules import Setting
 from bleepstore.console.context import may

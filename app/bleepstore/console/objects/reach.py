@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.authz.identity import IamIdentity
-from bleepstore.auth.authz.identity_policies import S3_ARN
+from bleepstore.auth.authz.requirements import S3_ARN
 from bleepstore.console import gateway
 from bleepstore.console.access.anonymous import Anonymous
 from bleepstore.console.context import may, might

@@ -15,13 +15,16 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from bleepstore import runtime
+from bleepstore.core import object_log
 from bleepstore.core.archives.hard_links import HardLinks, Write
 from bleepstore.core.archives.tar_reader import TarEntry, TarReader
 from bleepstore.core.objects import ingest, read as content, write as objects
 from bleepstore.core.objects.blobs import StoredBlob
 from bleepstore.core.objects.write import NewObject
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES, Store
+from bleepstore.domain import object_records
 from bleepstore.domain.errors import IncompleteBody, InvalidRequest, S3Error
+from bleepstore.domain.object_records import ObjectRecord
 from bleepstore.domain.payload import BytesPayload, Expected, Payload
 from bleepstore.domain.types import Condition, Version
 
@@ -153,6 +156,7 @@ class Archive:
             try:
                 new = to_object(file)
             except S3Error as error:
+                _audit(self._store, self._version.bucket, ObjectRecord(error.fields.get("Key", ""), error=error))
                 jobs[f"\0{len(jobs)}"] = partial(_failed, error)  # a dummy key that conflicts with no other job
                 continue
             if new is None:
@@ -170,7 +174,9 @@ class Archive:
             else:
                 write = self._links.copying(file, new, condition)
             # A job may run in another greenlet. It needs this one's context, so that its event names the request.
-            jobs[new.key] = partial(copy_context().run, _attempt, new.key, self._links.recording(file, new.key, write))
+            jobs[new.key] = partial(
+                copy_context().run, _attempt, self._store, new, self._links.recording(file, new.key, write)
+            )
         yield list(jobs.values())
 
     def _headers(self) -> Iterator[TarEntry]:
@@ -305,18 +311,24 @@ class _FilePayload:
         return {}
 
 
-def _attempt(key: str, write: Write) -> S3Error | None:
+def _attempt(store: Store, new: NewObject, write: Write) -> S3Error | None:
     """Store one object, and return the S3 error if that fails.
 
     The error is returned instead of raised, because an exception would make `runtime.gather` abandon the other writes.
     """
     runtime.IS_UNDER_WAY.set(True)  # in the job's own context. A file must not be left out for lack of memory.
     try:
-        write()
+        stored = write()
     except S3Error as error:
-        error.fields.setdefault("Key", key)
+        error.fields.setdefault("Key", new.key)
+        _audit(store, new.bucket, ObjectRecord(new.key, error=error))
         return error
+    _audit(store, new.bucket, ObjectRecord.of_write(new.key, stored.size_bytes, stored.published))
     return None
+
+
+def _audit(store: Store, bucket: str, record: ObjectRecord) -> None:
+    object_log.audit(store, object_records.WRITE, "PutObject", bucket, [record])
 
 
 def _failed(error: S3Error) -> S3Error:

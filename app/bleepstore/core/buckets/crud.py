@@ -275,7 +275,7 @@ def put_acl(store: Store, bucket: Bucket, new: Acl) -> None:
     """
     refuse_acl_if_enforced(bucket)
     if new.owner_id != bucket.owner_id:
-        raise AccessDenied
+        raise AccessDenied("An ACL cannot change the owner.")
     check_grants(new, store.directory)
     text = None if new == acls.private(bucket.owner_id) else acls.dump(new)
     if text != bucket.documents.get(access.ACL_DOCUMENT):

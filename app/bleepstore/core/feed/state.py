@@ -9,6 +9,7 @@ from bleepstore.domain.types import Lookup
 
 if TYPE_CHECKING:
     from bleepstore.config.sections.server import Server
+    from bleepstore.domain.principals import Principal
 
 
 class Request(Protocol):
@@ -18,6 +19,7 @@ class Request(Protocol):
     remote_address: str
     looked_up: Lookup | None
     is_replica: bool
+    principal: Principal
 
     @property
     def operation_name(self) -> str: ...
@@ -25,6 +27,8 @@ class Request(Protocol):
     def requester(self) -> str: ...
     @property
     def user_agent(self) -> str: ...
+    @property
+    def via(self) -> str: ...
     @property
     def is_internal(self) -> bool: ...
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from itertools import islice
 
-from bleepstore.core import iterate
+from bleepstore.core import iterate, object_log
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.clock.store_clock import LAG_MAX_MS
 from bleepstore.core.feed.describe import op_id
@@ -16,6 +16,7 @@ from bleepstore.core.gc.sweep_report import SweepReport
 from bleepstore.core.lifecycle.rules import upload_expiration
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import InternalError, NoSuchBucket, NoSuchUpload
+from bleepstore.domain.object_records import ABORT, ObjectRecord
 from bleepstore.domain.types import Upload
 
 UPLOADS_MAX = 100  # in one batch
@@ -89,6 +90,7 @@ class Expiry:
         operation = op_id(self._store, upload.bucket, upload_id=upload.upload_id)
         self._store.metadata.abort_upload(upload.bucket, upload.key, upload.upload_id, operation, now_ms)
         self._report.uploads_expired += 1
+        object_log.audit(self._store, ABORT, "AbortMultipartUpload", upload.bucket, [ObjectRecord(upload.key)], "sweep")
 
     def _is_kept_by_rule(self, upload: Upload, now: Moment) -> bool:
         bucket = self._store.metadata.bucket(upload.bucket)

@@ -7,14 +7,21 @@ applies from the next request in every process, and the metadata is not read aga
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import cached_property
 from sys import getsizeof
 from typing import Final
 
 from bleepstore.auth.authz.identity import IamIdentity
-from bleepstore.auth.authz.identity_policies import IdentityPolicies
+from bleepstore.auth.authz.identity_policies import (
+    BOUNDARY,
+    IDENTITY_BASED,
+    SESSION,
+    IdentityPolicies,
+    PolicySet,
+    Source,
+)
 from bleepstore.auth.credentials import Credential
 from bleepstore.core.identities import sessions, stamps
 from bleepstore.core.identities.issuers import Issuers
@@ -50,6 +57,7 @@ from bleepstore.util.sized_cache import PARSED_BYTES_PER_CHAR, Shared, SizedCach
 
 CACHED_MAX_BYTES: Final = 128 << 20  # the cached credentials of a process, with their policies
 CREDENTIAL_BYTES: Final = 4_096  # one of them, without its session token and its policies
+SOURCE_BYTES: Final = 256  # the name of each of its policies
 REFUSED_MAX: Final = 1_024  # unusable access keys cached per process
 REFUSED_MAX_CHARS: Final = 256  # a longer one is not cached, because any client can send one
 READS_MAX: Final = 5  # attempts to read an identity whose records keep changing
@@ -229,6 +237,8 @@ class Identities(Records):
                 self._refused.add(access_key)
             return
         size_bytes = CREDENTIAL_BYTES + 4 * len(token)  # the token, and the values that are decoded from it
+        if isinstance(member := found[0].principal.member, IamIdentity):
+            size_bytes += SOURCE_BYTES * len(member.own_policies.all_policies())
         self._known.put((access_key, token), found, size_bytes, _shared_by(found[0].principal))
 
     def _user(
@@ -256,9 +266,9 @@ class Identities(Records):
         user = self.find(User, name)
         if user is None or not user.is_enabled:
             return None
-        policies = list(self.policies_of_user(user))
+        policies = self.policies_of(user)
         if user.boundary:
-            restrictions.append(self._named([user.boundary]))
+            restrictions.append(self.boundary(user.boundary))
         own = {
             "aws:username": (name,),
             "aws:userid": (user.id,),
@@ -318,15 +328,14 @@ class Identities(Records):
             return found if found is None or not session.name else _federated(found, session.name)
         limits = self._limits(session.limits)
         if not session.role:
-            identity = IamIdentity(
-                "", self.root, IdentityPolicies(self._named(session.policies), limits), values=values
-            )
+            policies = PolicySet(IDENTITY_BASED, self._named(session.policies))
+            identity = IamIdentity("", self.root, IdentityPolicies(policies, limits), values=values)
             return _federated(Principal(self.root.id, session.name, access_key, member=identity), session.name)
         role = self.find(Role, session.role)
         if role is None or role.id != session.ties.role_id:
             return None
         if role.boundary:
-            limits.append(self._named([role.boundary]))
+            limits.append(self.boundary(role.boundary))
         own = {
             "aws:username": None,
             "aws:userid": (f"{role.id}:{session.name}",),
@@ -339,45 +348,45 @@ class Identities(Records):
         identity = IamIdentity(
             f"{SESSION_ARN_PREFIX}assumed-role/{name}",
             self.root,
-            IdentityPolicies(list(self.policies_of(role)), limits),
+            IdentityPolicies(self.policies_of(role), limits),
             roles=frozenset({role.name, name}),
             values=own,
             unique_id=role.id,
         )
         return Principal(self.root.id, name, access_key, member=identity)
 
-    def _limits(self, limits: PolicyLimits) -> list[list[Policy]]:
+    def _limits(self, limits: PolicyLimits) -> list[PolicySet]:
         """Load the policies that restrict a session or an access key.
 
         Several restrictions can apply at once, and each consists of a set of policies. The result has one list of
         policies for each restriction. A managed policy that has been deleted is left out of its list, so it allows
         nothing.
         """
-        return [
-            [
-                policy
-                for each in limit
-                for policy in ([identity_policies.load(each)] if each.startswith("{") else self._named([each]))
-            ]
-            for limit in limits
-        ]
 
-    def policies_of(self, holder: PolicyTarget) -> Iterator[Policy]:
-        yield from self._named(holder.policies)
-        for text in paced(holder.inline.values()):
-            yield identity_policies.load(text)
+        def load(text_or_name: str) -> Iterable[tuple[Source, Policy]]:
+            is_text = text_or_name.startswith("{")
+            return [(Source(), identity_policies.load(text_or_name))] if is_text else self._named([text_or_name])
 
-    def policies_of_user(self, user: User) -> Iterator[Policy]:
-        """Yield a user's own policies and those of the user's enabled groups."""
-        yield from self.policies_of(user)
-        for name in paced(user.groups):
-            group = self.find(Group, name)
-            if group is not None and group.is_enabled:
-                yield from self.policies_of(group)
+        return [PolicySet(SESSION, (found for each in limit for found in load(each))) for limit in limits]
 
-    def _named(self, names: tuple[str, ...] | list[str]) -> list[Policy]:
-        found = (self.policy(name) for name in paced(names))
-        return [identity_policies.load(each.document) for each in found if each is not None]
+    def policies_of(self, holder: PolicyTarget) -> PolicySet:
+        """Return the policies of a user, group or role. A user also has those of their enabled groups."""
+        groups = (self.find(Group, name) for name in paced(holder.groups if isinstance(holder, User) else ()))
+        holders = [holder, *(each for each in groups if each is not None and each.is_enabled)]
+        return PolicySet(IDENTITY_BASED, (found for each in holders for found in self._attached_to(each)))
+
+    def boundary(self, name: str) -> PolicySet:
+        return PolicySet(BOUNDARY, self._named([name]))
+
+    def _attached_to(self, holder: PolicyTarget) -> Iterator[tuple[Source, Policy]]:
+        yield from self._named(holder.policies, holder.kind, holder.name)
+        for name, text in paced(holder.inline.items()):
+            yield Source(name, holder.kind, holder.name, is_inline=True), identity_policies.load(text)
+
+    def _named(self, names: Iterable[str], holder_kind: str = "", holder: str = "") -> Iterator[tuple[Source, Policy]]:
+        for found in (self.policy(name) for name in paced(names)):
+            if found is not None:
+                yield Source(found.name, holder_kind, holder), identity_policies.load(found.document)
 
 
 def tag_values(tags: Tags) -> dict[str, tuple[str, ...]]:

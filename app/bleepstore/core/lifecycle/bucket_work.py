@@ -13,7 +13,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from bleepstore import runtime
-from bleepstore.core import iterate, replication_progress as progress
+from bleepstore.core import iterate, object_log, replication_progress as progress
 from bleepstore.core.access_logs import config as access_logs
 from bleepstore.core.feed.describe import op_id, removal_op_id
 from bleepstore.core.lifecycle import transitions
@@ -40,6 +40,7 @@ from bleepstore.domain.errors import (
     SlowDown,
 )
 from bleepstore.domain.names import new_version_id
+from bleepstore.domain.object_records import ABORT, DELETE, TRANSITION, ObjectRecord
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Premise, Removal, Removed, Version, Versioning
 from bleepstore.metadata import properties
@@ -81,6 +82,7 @@ class DueMove(NamedTuple):
 
     version: Version
     storage_class: str | None
+    rule_id: str = ""
 
 
 class RulesChanged(Exception):
@@ -178,7 +180,7 @@ class BucketWork:
             except NoSuchUpload:
                 continue  # completed or aborted since it was listed
             self._report.uploads_aborted += 1
-            access_logs.log_action(self._store, self._bucket, "S3.DELETE.UPLOAD", upload.key)
+            self._record(ABORT, "AbortMultipartUpload", ObjectRecord(upload.key), verdict.rule_id, "S3.DELETE.UPLOAD")
             yield
 
     def _schedule_rechecks(self, reminders: list[Reminder]) -> None:
@@ -216,7 +218,7 @@ class BucketWork:
                 if version.attributes.restored is not None:
                     yield DueMove(version, None)
             elif verdict.action is Action.TRANSITION:
-                yield DueMove(version, verdict.storage_class)
+                yield DueMove(version, verdict.storage_class, verdict.rule_id)
             elif REPLICATION in self._bucket.documents and self._awaits_replication(version):
                 # A change of the status schedules a recheck, but the removal of the replication rule does not.
                 self._schedule_rechecks([Reminder(self._date_ms + self._day_ms // 4, version.key)])
@@ -269,7 +271,8 @@ class BucketWork:
                 setattr(self._report, name, getattr(self._report, name) + 1)
                 adds_marker = action is Action.EXPIRE and outcome.is_delete_marker
                 operation = "S3.CREATE.DELETEMARKER" if adds_marker else "S3.EXPIRE.OBJECT"
-                access_logs.log_action(self._store, self._bucket, operation, removal.key, removal.version_id)
+                record = ObjectRecord.of_delete(removal.key, removal.version_id, outcome)
+                self._record(DELETE, "DeleteObject", record, deletion.verdict.rule_id, operation)
             elif isinstance(outcome, ObjectLocked):
                 # Object lock prevented the deletion, so the key must be evaluated again when the lock ends. For a
                 # retention period, schedule that recheck now. For a legal hold, removing the hold schedules it.
@@ -282,6 +285,12 @@ class BucketWork:
         if moves:
             with self._renewing():  # moving a large object can take minutes
                 runtime.gather([partial(self._move, each) for each in moves], MOVES_MAX)
+
+    def _record(self, event: str, operation: str, record: ObjectRecord, rule_id: str, logged_as: str = "") -> None:
+        """`logged_as` is the operation's name in access logs."""
+        if logged_as:
+            access_logs.log_action(self._store, self._bucket, logged_as, record.key, record.version_id)
+        object_log.audit(self._store, event, operation, self._bucket.name, [record._replace(rule=rule_id)], "lifecycle")
 
     def _removal(self, deletion: DueDeletion, generation: int) -> Removal:
         """Build a `Removal` that deletes a version only if the deletion is still due at commit time.
@@ -319,6 +328,8 @@ class BucketWork:
             if move.storage_class is not None:
                 transitions.move(self._store, version, move.storage_class)
                 self._report.objects_moved += 1
+                record = ObjectRecord(version.key, version.version_id if self._bucket.versioning else None)
+                self._record(TRANSITION, "TransitionObject", record, move.rule_id)
             else:
                 transitions.follow_restore(self._store, version, self._date_ms)
                 self._report.objects_restored += restored is not None and not restored.is_done

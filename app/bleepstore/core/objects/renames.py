@@ -7,13 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from bleepstore.core import object_log
 from bleepstore.core.buckets import object_lock, origin_rules
 from bleepstore.core.feed.describe import marker_state, op_id, replication_state
 from bleepstore.core.lifecycle.transitions import schedule_restore_rechecks
 from bleepstore.core.store import Store
+from bleepstore.domain import object_records
 from bleepstore.domain.errors import ConditionalRequestConflict
 from bleepstore.domain.names import new_version_id
 from bleepstore.domain.object_lock import lock_for_new_object
+from bleepstore.domain.object_records import ObjectRecord
 from bleepstore.domain.renames import Rename, Token
 from bleepstore.domain.types import Bucket, Condition, Published, Version
 
@@ -67,7 +70,11 @@ def rename_objects(
         for version, key in pairs
     ]
     keys = [key for rename in renames for key in (rename.source, rename.key)]
-    store.metadata.rename(renames, op_id(store, bucket, *keys, subject="current", operation="RenameObject"))
+    results = store.metadata.rename(renames, op_id(store, bucket, *keys, subject="current", operation="RenameObject"))
+    written = (ObjectRecord.of_write(key, old.size_bytes, new) for (old, key), new in zip(pairs, results, strict=True))
+    object_log.audit(store, object_records.WRITE, "RenameObject", bucket.name, written, "command")
+    deleted = (ObjectRecord(old.key, size_bytes=old.size_bytes) for old, _ in pairs)
+    object_log.audit(store, object_records.DELETE, "RenameObject", bucket.name, deleted, "command")
 
 
 def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str, seen: Version | None) -> Rename:

@@ -30,6 +30,7 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.object_lock import Lock, LockChange, lock_for_new_object
 from bleepstore.domain.payload import Payload
+from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.domain.replicas import check_origin, is_replacement, stronger_retention
 from bleepstore.domain.replication_state import State
 from bleepstore.domain.types import (
@@ -293,6 +294,8 @@ class _OwnRequest:
     operation_name: str = "Replication"
     requester: str = ""
     user_agent: str = ""
+    principal: Principal = ANONYMOUS
+    via: str = "replication"
 
 
 @contextmanager

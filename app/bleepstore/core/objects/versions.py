@@ -86,7 +86,7 @@ def put_acl(store: Store, bucket: Bucket, version: Version, new: Acl) -> None:
     """
     refuse_acl_if_enforced(bucket)
     if new.owner_id != version.owner_id:
-        raise AccessDenied
+        raise AccessDenied("An ACL cannot change the owner.")
     check_grants(new, store.directory)
     if new != effective_acl(bucket, version):
         _change(store, version, VersionChange(acl=new), "acl")

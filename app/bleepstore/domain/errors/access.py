@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from bleepstore.domain.errors.base import S3Error
 
 
@@ -52,8 +54,28 @@ class XAmzContentSHA256Mismatch(S3Error, status=400):
     default = "The provided 'x-amz-content-sha256' header does not match what was computed."
 
 
+class Denial(NamedTuple):
+    """Why a request was denied. It is for the logs, because it may tell more than the caller may know."""
+
+    action: str
+    resource: str
+    reason: str
+
+
 class AccessDenied(S3Error, status=403):
     default = "Access Denied"
+    denial: Denial | None = None
+
+    def saying(self, message: str) -> AccessDenied:
+        """Return an error with the same denial and another message."""
+        other = AccessDenied(message)
+        other.denial = self.explained
+        return other
+
+    @property
+    def explained(self) -> Denial | None:
+        """The denial for the logs. An error that no policy has caused gives the reason in its message."""
+        return self.denial or (None if self.message == AccessDenied.default else Denial("", "", self.message))
 
 
 class BucketReadOnly(AccessDenied):

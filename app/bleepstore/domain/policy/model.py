@@ -8,7 +8,7 @@ user guide; specs/policies.md.
 from __future__ import annotations
 
 import enum
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -143,6 +143,8 @@ class Statement:
     actions: PatternSet
     resources: PatternSet
     conditions: tuple[Clause, ...]
+    number: int = 0  # its position in the policy, from 1
+    sid: str = ""
 
     def is_about(self, principal: Principal, action: str) -> bool:
         """Return whether the statement applies to this caller and this action. Pass `action` in lower case."""
@@ -318,6 +320,18 @@ class Policy:
         if late:
             return self.ruling(principal, action, values, late).verdict(resource)
         return verdict_of((self,), principal, action, resource, self._remembering(values))
+
+    def applying(
+        self, principal: Principal, action: str, resource: str, values: Values, late: tuple[str, ...] = ()
+    ) -> Iterator[Statement]:
+        """Yield the statements that allow or deny one action on one resource. The arguments are as for `verdict`."""
+        lower, values = action.lower(), self._remembering(values)
+        for each in self.statements:
+            if (
+                each.is_about(principal, lower)
+                and PolicyEvaluator((each,), values, late).verdict(resource) is not SILENT
+            ):
+                yield each
 
     def might_allow(self, principal: Principal, action: str) -> bool:
         """Return whether any statement could allow the action on some object.

@@ -197,12 +197,12 @@ class Reader:
         if not entries:
             raise Malformed("Could not parse the policy: Statement is empty!")
         self._has_variables = version == _WITH_VARIABLES
-        statements = tuple(self._statement(entry) for entry in entries)
+        statements = tuple(self._statement(entry, number) for number, entry in enumerate(entries, 1))
         asks = any(statement.conditions or statement.resources.has_variables for statement in statements)
         is_public = any(statement.is_public for statement in statements)
         return Policy(statements, asks, is_public, sum(map(len, text.split())), frozenset(self._names))
 
-    def _statement(self, entry: Any) -> Statement:
+    def _statement(self, entry: Any, number: int) -> Statement:
         self._pause()
         _check_fields(entry, self.fields)
         effect = entry.get("Effect")
@@ -226,6 +226,7 @@ class Reader:
             denies=denies, principals=who, others=others, actions=PatternSet(actions, negated=other_actions),
             resources=accounts.resources(resources, negated=other_resources, denies=denies),
             conditions=accounts.clauses(self._conditions(entry.get("Condition", {})), denies=denies),
+            number=number, sid=entry.get("Sid", ""),
         )  # fmt: skip
 
     def _read_principals(self, entry: Mapping[str, Any]) -> tuple[Principals, bool]:

@@ -101,6 +101,13 @@ BYTES_SENT = Family("bytes_sent_total", "counter", "Bytes sent in S3 response bo
 # -- Counted separately ----------------------------------------------------------------------------------------------
 
 S3_IN_FLIGHT = Family("s3_requests_in_flight", "gauge", "S3 requests in progress")
+AUDIT_DROPPED = Family(
+    name="audit_dropped_total",
+    kind="counter",
+    help="Records of the audit log that did not reach their destination, which is the file or a target",
+    labels=("kind",),
+    always=(("file",), ("target",)),
+)
 BROKEN_RESPONSES = Family(
     name="broken_responses_total",
     kind="counter",
@@ -228,7 +235,7 @@ BUILD_INFO = Family("build_info", "gauge", "Always 1", ("version",))
 FAMILIES = (
     HTTP_REQUESTS, HTTP_DURATION, HTTP_REQUEST_SIZE, HTTP_RESPONSE_SIZE,
     S3_OPERATIONS, S3_REQUESTS, S3_DURATION, S3_FIRST_BYTE, S3_IN_FLIGHT, S3_ERRORS, S3_REJECTED,
-    BROKEN_RESPONSES,
+    BROKEN_RESPONSES, AUDIT_DROPPED,
     BYTES_RECEIVED, BYTES_SENT, OBJECT_SIZE, AUTH_DURATION, AUTH_FAILURES, LIMITED_REQUESTS, IDENTITY_CHANGES,
     SQLITE_COMMIT, SQLITE_BATCH, SQLITE_BUSY, SQLITE_CHECKPOINT, SQLITE_QUEUE,
     BACKEND_REQUESTS, BACKEND_DURATION, BACKEND_RETRIES,

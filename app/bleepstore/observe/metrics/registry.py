@@ -61,6 +61,7 @@ class Metrics:
         self.requests = RequestCounts(self.mmap_values, self._labels)
         self._rejected = Series(self.mmap_values, adder, families.S3_REJECTED)
         self._broken = Series(self.mmap_values, adder, families.BROKEN_RESPONSES)
+        self._audit_dropped = Series(self.mmap_values, adder, families.AUDIT_DROPPED)
         self._auth = Series(self.mmap_values, observer, families.AUTH_DURATION)
         self._auth_failures = Series(self.mmap_values, adder, families.AUTH_FAILURES)
         self._limited = Series(self.mmap_values, adder, families.LIMITED_REQUESTS)
@@ -80,6 +81,10 @@ class Metrics:
     def response_broken(self, by: str) -> None:
         """Count a response that "server" or "client" has cut short. Call this only from the event loop's thread."""
         self._broken(by)(1)
+
+    def audit_dropped(self, kind: str, records: int) -> None:
+        """Count audit records that did not reach the "file" or a "target"."""
+        self._audit_dropped(kind)(records)
 
     def auth_stage(self, stage: str, seconds: float) -> None:
         """Record the duration of an authentication stage, one of families.AUTH_STAGES.

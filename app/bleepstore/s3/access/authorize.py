@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from bleepstore.auth.authz import resource as access
@@ -13,7 +12,6 @@ from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.errors import (
     AccessDenied,
     InvalidArgument,
-    InvalidRequest,
     MethodNotAllowed,
     NoSuchKey,
     NoSuchVersion,
@@ -29,8 +27,9 @@ from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.domain.policy.patterns import Values
-    from bleepstore.s3.access import policy_context
+    from bleepstore.s3.access import messages, policy_context
 else:
+    messages = LazyModule("bleepstore.s3.access.messages")
     policy_context = LazyModule("bleepstore.s3.access.policy_context")
 
 # Operations whose headers can set the object's ACL and tags.
@@ -107,8 +106,8 @@ def authorise(request: S3Request) -> None:
         return
     bucket, version = (None, None) if found is None else (found.bucket, found.version)
     expected = request.headers.get("x-amz-expected-bucket-owner")
-    if expected is not None and bucket is not None and not _is_owner(expected, bucket):
-        raise AccessDenied
+    if expected is not None and bucket is not None and not is_owner(expected, bucket):
+        raise messages.unexplained(request, "x-amz-expected-bucket-owner names another account than the bucket's owner")
     if not request.enforces_access:
         _require_version(request)
         return
@@ -116,16 +115,16 @@ def authorise(request: S3Request) -> None:
     if key is None and rule.operation == "PostObject" and is_form(request.headers.get("content-type")):
         return  # the form names the signer and the object key, so the view authorises after reading it
     if bucket is not None and access.REQUEST_PAYMENT_DOCUMENT in bucket.documents:
-        _require_payment(request, bucket)
+        require_payment(request, bucket)
     if rule.operation in SIGNED_ONLY and principal.is_anonymous:
         raise AccessDenied("Anonymous callers cannot do this. Sign the request.")
     context = PolicyContext(request)
+    action = rule.action if request.query.is_plain and rule.listing is None else rule.action_for(request.query)
     if version is not None and version.is_delete_marker and bucket is not None:
         # Callers who may list the bucket may learn that the object is deleted. The view reports the delete marker.
         if access.may_list(principal, bucket, request.key, context):
             return
-        raise AccessDenied
-    action = rule.action if request.query.is_plain and rule.listing is None else rule.action_for(request.query)
+        raise denied(request, action, key, version)
     if access.permits(principal, action, bucket, version, key, context):
         if rule.operation in _MAY_NEED_MORE:
             _check_extra_permissions(request, bucket)
@@ -136,7 +135,7 @@ def authorise(request: S3Request) -> None:
         raise _denial(request, action, bucket)
 
 
-def _is_owner(expected: str, bucket: Bucket) -> bool:
+def is_owner(expected: str, bucket: Bucket) -> bool:
     """Return whether `expected`, the value of an expected-bucket-owner header, identifies the bucket's owner.
 
     The owner's canonical id and account number match. So does the store's number, which also names a tenant in its own
@@ -145,7 +144,7 @@ def _is_owner(expected: str, bucket: Bucket) -> bool:
     return expected in (bucket.owner_id, ACCOUNT_ID, account_id_of(bucket.owner_id))
 
 
-def _require_payment(request: S3Request, bucket: Bucket) -> None:
+def require_payment(request: S3Request, bucket: Bucket) -> None:
     """Enforce Requester Pays, and add x-amz-request-charged to the response. The bucket owner is exempt.
 
     Raises: AccessDenied if the caller has not agreed to pay.
@@ -162,22 +161,34 @@ def _require_payment(request: S3Request, bucket: Bucket) -> None:
 def _denial(request: S3Request, action: str, bucket: Bucket | None) -> S3Error:
     """Return the error for a caller who is not permitted to perform `action`."""
     if bucket is None:
-        return AccessDenied()
+        return denied(request, action)
     if request.target.key is None:
         # Only the bucket owner may read or change the bucket policy. If the policy grants this to another caller, that
         # caller gets MethodNotAllowed, as on AWS.
         if action in OWNER_ONLY and access.allows(request.principal, action, bucket, None, PolicyContext(request)):
             return MethodNotAllowed(Method=request.method, ResourceType="BUCKETPOLICY")
-        return AccessDenied()
+        return denied(request, action)
     is_absent = request.rule.needs in _NEEDS_VERSION and request.version is None
     if is_absent and access.may_list(request.principal, bucket, request.key, PolicyContext(request)):
         return not_found(request)
     if is_absent:
-        _require_indexed_for_reader(request, action, bucket, request.key)
-    return AccessDenied()
+        require_indexed_for_reader(request, action, bucket, request.key)
+    return denied(request, action, request.key, request.version)
 
 
-def _require_indexed_for_reader(request: S3Request, action: str, bucket: Bucket, key: str) -> None:
+def denied(request: S3Request, action: str, key: str | None = None, version: Version | None = None) -> AccessDenied:
+    """Return the error for a caller whom `may` has refused with these arguments."""
+    bucket = None if request.looked_up is None else request.looked_up.bucket
+    return messages.denied(request, action, bucket, key, version, PolicyContext(request))
+
+
+def require(request: S3Request, action: str, key: str | None = None, version: Version | None = None) -> None:
+    """Raise AccessDenied unless `may` allows the action."""
+    if not may(request, action, key, version):
+        raise denied(request, action, key, version)
+
+
+def require_indexed_for_reader(request: S3Request, action: str, bucket: Bucket, key: str) -> None:
     """A reader who may not list gets AccessDenied for a missing key, which is as wrong as NoSuchKey while indexing."""
     if READ_ONLY in bucket.documents and access.allows(request.principal, action, bucket, key, PolicyContext(request)):
         lookup.require_indexed(bucket)
@@ -211,12 +222,8 @@ def _check_extra_permissions(request: S3Request, bucket: Bucket | None) -> None:
         _check_object_headers(request, bucket)
     elif request.rule.operation == "CreateBucket" and request.principal.member is not None:
         _check_bucket_headers(request)
-    if (
-        request.rule.operation in _CONDITIONAL
-        and _has_state_condition(request)
-        and not may_compare(request, request.key)
-    ):
-        raise AccessDenied
+    if request.rule.operation in _CONDITIONAL and _has_state_condition(request):
+        require_compare(request, request.key)
 
 
 def _check_bucket_headers(request: S3Request) -> None:
@@ -244,7 +251,7 @@ def require_for_new_bucket(request: S3Request, action: str) -> None:
     if not request.enforces_access or principal.member is None:
         return
     if not access.permits(principal, action, None, None, None, PolicyContext(request)):
-        raise AccessDenied
+        raise denied(request, action)
 
 
 def _has_state_condition(request: S3Request) -> bool:
@@ -280,6 +287,14 @@ def may_compare(request: S3Request, key: str) -> bool:
     return access.permits(principal, "s3:GetObject", bucket, version, key, PolicyContext(request))
 
 
+def require_compare(request: S3Request, key: str) -> None:
+    """Raise AccessDenied unless `may_compare` is true."""
+    if not may_compare(request, key):
+        raise denied(
+            request, "s3:GetObject", key, lookup.version(request.store, request.bucket.name, key, None).version
+        )
+
+
 def may_use_any_upload(request: S3Request) -> bool:
     """Return whether the caller may perform the request's action on uploads that other users initiated.
 
@@ -307,12 +322,12 @@ def _check_object_headers(request: S3Request, bucket: Bucket) -> None:
     if _sets_tags(request) and not access.permits_with_write(
         principal, "s3:PutObjectTagging", write, bucket, key, PolicyContext(request)
     ):
-        raise AccessDenied
+        raise denied(request, "s3:PutObjectTagging", key)
     for action, names in _LOCKING:
         if any(name in headers for name in names) and not access.permits_with_write(
             principal, action, write, bucket, key, PolicyContext(request)
         ):
-            raise AccessDenied
+            raise denied(request, action, key)
     granted = headers.with_prefix("x-amz-grant-")
     if not granted and "x-amz-acl" not in headers:
         return
@@ -321,7 +336,7 @@ def _check_object_headers(request: S3Request, bucket: Bucket) -> None:
     else:
         may_set = access.permits_with_write(principal, "s3:PutObjectAcl", write, bucket, key, PolicyContext(request))
     if not may_set:
-        raise AccessDenied
+        raise denied(request, "s3:PutObjectAcl", key)
 
 
 def _sets_tags(request: S3Request) -> bool:
@@ -351,101 +366,6 @@ def not_found(request: S3Request) -> S3Error:
     if request.version_id is not None:
         return NoSuchVersion(Key=request.key, VersionId=request.version_id)
     return NoSuchKey(Key=request.key)
-
-
-def disambiguate_source(request: S3Request) -> None:
-    """Decide whether a bare "+" in x-amz-copy-source means a space or a plus, and escape it in `request.headers`.
-
-    It is a space if that object exists, even if the caller may not read it: a client that moves "a b" deletes it after
-    the copy, so the copy must never succeed with "a+b".
-
-    Raises: InvalidArgument if the caller may read both objects, NoSuchBucket, ServiceUnavailable, and the errors of
-    `authorise`.
-    """
-    if not copy_source.is_ambiguous(request):
-        return
-    sent = request.headers
-    with_plus, with_space = (copy_source.with_plus_as(sent, escape) for escape in ("%2B", "%20"))
-    existing, readable = [], []
-    for reading in (with_plus, with_space):
-        request.headers = reading  # the source's policy can test s3:x-amz-copy-source too
-        bucket, key, version_id = copy_source.read(reading)
-        found = lookup.version(request.store, bucket, key, version_id)
-        if found.version is not None and not found.version.is_delete_marker:
-            existing.append(reading)
-        with suppress(AccessDenied, InvalidRequest, NoSuchKey, NoSuchVersion):
-            require_source(request, found, key, version_id)
-            readable.append(reading)
-    request.headers = existing[-1] if existing else with_plus
-    if len(readable) > 1:
-        raise copy_source.matches_two(sent, copy_source.HEADER)
-    reauthorise(request)
-
-
-def look_up_source(request: S3Request, bucket: str, key: str, version_id: str | None) -> Lookup:
-    """Look up the source object of a copy, and check that the caller may read it.
-
-    If the object's data is stored inline in the metadata, the result includes that data.
-
-    Raises: NoSuchBucket, NoSuchKey, NoSuchVersion, AccessDenied, InvalidRequest (the version id names a delete marker).
-    """
-    found = lookup.version(request.store, bucket, key, version_id, with_bytes=True)
-    if not (version := require_source(request, found, key, version_id)).size_bytes:
-        lookup.require_fresh(request.store, found.bucket, version)  # the copy of any other object reads its bytes
-    return found
-
-
-def require_source(request: S3Request, found: Lookup, key: str, version_id: str | None) -> Version:
-    """Return the version in `found` if it is an object that the caller may read. Raises: see `look_up_source`."""
-    expected = request.headers.get("x-amz-source-expected-bucket-owner")
-    if expected is not None and not _is_owner(expected, found.bucket):
-        raise AccessDenied
-    if request.enforces_access and access.REQUEST_PAYMENT_DOCUMENT in found.bucket.documents:
-        _require_payment(request, found.bucket)
-    version = found.version
-    if version is None or version.is_delete_marker:
-        if request.enforces_access and not access.may_list(
-            request.principal, found.bucket, key, PolicyContext(request)
-        ):
-            _require_indexed_for_reader(request, "s3:GetObject", found.bucket, key)
-            raise AccessDenied
-        lookup.require_indexed(found.bucket)
-        if version is None or version_id is None:
-            raise (NoSuchKey if version_id is None else NoSuchVersion)(Key=key)
-        raise InvalidRequest(
-            "The source of a copy request may not specifically refer to a delete marker by version id."
-        )
-    if request.enforces_access and not _may_read(request, "s3:GetObject", found.bucket, version, version_id):
-        raise AccessDenied
-    return version
-
-
-def require_tags_of_source(request: S3Request, bucket: Bucket, source: Version) -> None:
-    """Check that the caller may read the tags of a copy's source and set them on the new object.
-
-    Raises: AccessDenied.
-    """
-    request.late_tags = source.tags
-    if not request.enforces_access:
-        return
-    if source.tags:
-        version_id = copy_source.read(request.headers).version_id
-        if not _may_read(request, "s3:GetObjectTagging", bucket, source, version_id):
-            raise AccessDenied
-    reauthorise(request)
-
-
-def _may_read(request: S3Request, action: str, bucket: Bucket, source: Version, version_id: str | None) -> bool:
-    """Return whether the caller may perform `action` on the source object of a copy.
-
-    `version_id` is the version id in x-amz-copy-source, or None if the header has none.
-    """
-    if version_id is not None:
-        action = action.replace("Object", "ObjectVersion")
-    about = access.ContextOverride(
-        PolicyContext(request), {"s3:versionid": None if version_id is None else (version_id,)}
-    )
-    return access.permits(request.principal, action, bucket, source, source.key, about)
 
 
 def may(request: S3Request, action: str, key: str | None = None, version: Version | None = None) -> bool:

@@ -9,9 +9,8 @@ from collections.abc import Mapping
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets import crud as buckets
-from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import Tags
-from bleepstore.s3.access.authorize import PolicyContext, policies_apply, reauthorise
+from bleepstore.s3.access.authorize import PolicyContext, denied, policies_apply, reauthorise
 from bleepstore.s3.request import S3Request
 
 
@@ -57,7 +56,7 @@ def reject_if_denied(request: S3Request, action: str) -> None:
     if policies_apply(request) and access.denies(
         request.principal, action, request.bucket, None, PolicyContext(request)
     ):
-        raise AccessDenied
+        raise denied(request, action)
 
 
 def _permit(request: S3Request, changes: Mapping[str, str | None]) -> None:

@@ -8,9 +8,8 @@ from __future__ import annotations
 from bleepstore.auth.authz import resource as access
 from bleepstore.core import lookup
 from bleepstore.domain import conditions
-from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import Condition
-from bleepstore.s3.access.authorize import PolicyContext, may, may_compare
+from bleepstore.s3.access.authorize import PolicyContext, denied, may, may_compare, require_compare
 from bleepstore.s3.request import S3Request
 
 
@@ -31,7 +30,7 @@ def delete_condition(request: S3Request) -> Condition | None:
     condition = conditions.delete_condition(request.headers.get)
     if condition is not None and condition.compares and request.version_id is not None:
         if not may_compare_version(request, request.key, request.version_id):
-            raise AccessDenied
+            raise denied(request, "s3:GetObjectVersion", request.key)
     else:
         _permit(request, condition)
     return condition
@@ -39,8 +38,8 @@ def delete_condition(request: S3Request) -> Condition | None:
 
 def require_comparable(request: S3Request, condition: Condition | None) -> None:
     """Raise AccessDenied if the precondition tests the object's ETag, size or date and the caller may not read them."""
-    if condition is not None and condition.compares and not may_compare(request, request.key):
-        raise AccessDenied
+    if condition is not None and condition.compares:
+        require_compare(request, request.key)
 
 
 def may_compare_version(request: S3Request, key: str, version_id: str) -> bool:
@@ -72,5 +71,4 @@ def _permit(request: S3Request, condition: Condition | None) -> None:
     # A delete's size and date preconditions, and any If-Match, were checked when the request itself was authorised.
     if condition is None or not (condition.if_none_match or condition.if_unmodified_since_s is not None):
         return
-    if not may_compare(request, request.key):
-        raise AccessDenied
+    require_compare(request, request.key)

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, cast
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core import iterate
-from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.runtime import paced
+from bleepstore.s3.access import messages
 from bleepstore.s3.access.authorize import PolicyContext
 from bleepstore.s3.request import S3Request
 
@@ -45,5 +45,7 @@ def before_making_writable(request: S3Request, bucket: Bucket) -> None:
 
 def _require(request: S3Request, bucket: Bucket, action: str, keys: Iterable[str | None] = (None,)) -> None:
     context = PolicyContext(replace(request, looked_up=Lookup(bucket, None)))
-    if request.enforces_access and any(access.denies(request.principal, action, bucket, key, context) for key in keys):
-        raise AccessDenied(f"{request.principal.name} is not allowed to do {action} in the bucket {bucket.name}.")
+    for key in keys if request.enforces_access else ():
+        if access.denies(request.principal, action, bucket, key, context):
+            error = messages.denied(request, action, bucket, key, None, context)
+            raise error.saying(f"{request.principal.name} is not allowed to do {action} in the bucket {bucket.name}.")

@@ -9,9 +9,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, cast
 
-from bleepstore.auth.authz import resource as access
+from bleepstore.auth.authz import reasons, resource as access
 from bleepstore.domain.encryption import SSE_KMS, Encryption, context_pairs
-from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import ACCOUNT_ID, VAULT_MOUNT
 from bleepstore.domain.types import Upload, Version
 from bleepstore.s3.access.authorize import PolicyContext
@@ -50,7 +49,8 @@ def _require(request: S3Request, action: str, described: Encryption | None, buck
     arn = _key_arn(described.key_id, region)
     values = _values(request, region, context_pairs(described.context), f"arn:aws:s3:::{bucket}/{key}")
     if own_policies.deny(principal, action, arn, values, PolicyContext(request).late_keys()):
-        raise AccessDenied(f"A policy of the caller explicitly denies {action} on {arn}.")
+        message = f"A policy of the caller explicitly denies {action} on {arn}."
+        raise reasons.error_for(message, reasons.of_other(principal, action, arn, values), arn)
 
 
 def _key_arn(key_id: str, region: str) -> str:

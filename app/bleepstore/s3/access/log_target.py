@@ -7,7 +7,8 @@ from typing import Final
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.authz.identity import IamIdentity
-from bleepstore.auth.authz.identity_policies import S3_ARN, IdentityPolicies
+from bleepstore.auth.authz.identity_policies import IdentityPolicies
+from bleepstore.auth.authz.requirements import S3_ARN
 from bleepstore.domain.acl import LOG_DELIVERY, Permission
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import ACCOUNT_ID

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from bleepstore.core.buckets import object_lock
 from bleepstore.domain.dates import iso_date
+from bleepstore.domain.errors import ObjectLocked
 from bleepstore.domain.object_lock import Lock, check_until
 from bleepstore.domain.types import Version
-from bleepstore.s3.access.authorize import may
+from bleepstore.s3.access.authorize import denied, may
 from bleepstore.s3.parsing.lock_headers import HOLD, MODE, UNTIL, lock_in_headers
 from bleepstore.s3.request import S3Request
 
@@ -48,6 +49,12 @@ def lock_headers(request: S3Request, version: Version) -> list[tuple[str, str]]:
 
 def asks_to_bypass(request: S3Request) -> bool:
     return (request.headers.get(BYPASS) or "").lower() == "true"
+
+
+def explain_lock(request: S3Request, error: ObjectLocked, key: str) -> None:
+    """Tell the logs if the caller asked to bypass governance mode without the permission."""
+    if asks_to_bypass(request) and not may(request, "s3:BypassGovernanceRetention", key):
+        error.denial = denied(request, "s3:BypassGovernanceRetention", key).denial
 
 
 def bypasses_governance(request: S3Request) -> bool:

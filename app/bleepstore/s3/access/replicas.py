@@ -20,7 +20,7 @@ from bleepstore.domain.object_lock import COMPLIANCE, GOVERNANCE, Lock
 from bleepstore.domain.policy.replicas import ReplicaSender
 from bleepstore.domain.replicas import is_replacement
 from bleepstore.domain.types import Condition, Tags, Version
-from bleepstore.s3.access.authorize import PolicyContext, authorise, may, policies_apply
+from bleepstore.s3.access.authorize import PolicyContext, authorise, denied, may, policies_apply
 from bleepstore.s3.access.conditional import delete_condition, require_comparable
 from bleepstore.s3.parsing.encryption import CUSTOMER, PREFIX
 from bleepstore.s3.parsing.replica_headers import WRAPPED_KEY
@@ -40,7 +40,8 @@ def twin(request: S3Request, action: str, on_version: str = "") -> S3Request:
 
 def require(request: S3Request, action: str) -> None:
     if not may(request, action, request.key, request.version):
-        raise AccessDenied(f"The request also needs the permission {action}.")
+        error = denied(request, action, request.key, request.version)
+        raise error.saying(f"The request also needs the permission {action}.")
 
 
 def require_new_object(request: S3Request) -> None:
@@ -54,8 +55,8 @@ def require_new_object(request: S3Request) -> None:
         require(request, REPLICATE_TAGS)
     try:
         authorise(twin(request, "s3:PutObject"))
-    except AccessDenied:
-        raise AccessDenied("The request also needs the permissions of a PutObject with the same headers.") from None
+    except AccessDenied as error:
+        raise error.saying("The request also needs the permissions of a PutObject with the same headers.") from None
 
 
 def require_marker(request: S3Request) -> None:
@@ -109,4 +110,5 @@ def _require_on(version: Version, ordinary: S3Request, *similar: str) -> None:
     require(ordinary, ordinary.rule.action)
     for action in similar if policies_apply(ordinary) else ():
         if access.denies(ordinary.principal, action, ordinary.bucket, version.key, PolicyContext(ordinary), version):
-            raise AccessDenied(f"A policy denies {action}, which also applies to replicas.")
+            error = denied(ordinary, action, version.key, version)
+            raise error.saying(f"A policy denies {action}, which also applies to replicas.")

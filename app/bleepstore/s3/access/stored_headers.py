@@ -11,7 +11,6 @@ write is allowed if any one of the sets is permitted. Source: specs/policies.md.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from itertools import chain, product
 from typing import Final
 from urllib.parse import quote, urlencode
@@ -53,12 +52,15 @@ def require(
     Raises: AccessDenied if `check` rejects every set.
     """
     others = [item for item in request.policy_headers if not item[0].startswith(OBJECT_PROPERTY_PREFIXES)]
+    refused = AccessDenied()
     for items in chain([[]] if or_none else [], _descriptions(request, stored)):
         request.described = Headers([*others, *items])
-        with suppress(AccessDenied):
+        try:
             return check(request)
+        except AccessDenied as error:
+            refused = error.saying("")  # without the traceback, which refers to this frame
     names = header_names(request, stored) or "no further headers"
-    raise AccessDenied(f"Access Denied. This write is authorised as a PutObject of the same object, with {names}.")
+    raise refused.saying(f"Access Denied. This write is authorised as a PutObject of the same object, with {names}.")
 
 
 def header_names(request: S3Request, stored: Version | Upload) -> str:

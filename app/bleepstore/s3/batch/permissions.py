@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from bleepstore.auth.authz import reasons
 from bleepstore.domain.batch import SERVICE_NAME, BadJobRequest, Job
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import shown
@@ -28,7 +29,8 @@ def require(request: S3Request, action: str, arn: str, keys: Keys) -> None:
     if not request.enforces_access:
         return
     if not (caller.is_root if caller.member is None else caller.member.may(caller, action, arn, values)):
-        raise AccessDenied(f"You are not authorized to perform: {action} on resource: {shown(arn, 200)}")
+        message = f"You are not authorized to perform: {action} on resource: {shown(arn, 200)}"
+        raise reasons.error_for(message, reasons.of_other(caller, action, arn, values), shown(arn, 200))
 
 
 def require_on_job(request: S3Request, job_id: str, job: Job | None, keys: Keys) -> None:
@@ -54,8 +56,8 @@ def pass_role(request: S3Request, role_arn: str, job_id: str) -> str:
     keys = {"iam:passedtoservice": (SERVICE_NAME,)}
     try:
         require(request, "iam:PassRole", role_arn if role is None else role.arn, keys)
-    except AccessDenied:
-        raise AccessDenied(f"You are not authorized to perform: iam:PassRole on resource: {role_arn}") from None
+    except AccessDenied as error:
+        raise error.saying(f"You are not authorized to perform: iam:PassRole on resource: {role_arn}") from None
     if role is None:
         raise BadJobRequest(f"The role {role_arn} does not exist.")
     if not roles.trusts_jobs(request.store, role, job_id):

@@ -8,10 +8,10 @@ from bleepstore import runtime
 from bleepstore.auth.authz import resource as access
 from bleepstore.core import lookup
 from bleepstore.core.buckets import crud as buckets
-from bleepstore.domain.errors import AccessDenied, NoSuchBucket
+from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.types import Bucket, BucketQuery
 from bleepstore.s3 import xml
-from bleepstore.s3.access.authorize import PolicyContext
+from bleepstore.s3.access.authorize import PolicyContext, denied
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.common import decode_token, encode_token, limit_parameter
@@ -49,7 +49,7 @@ def list_buckets(request: S3Request) -> S3Response:
     if request.enforces_access and identity is not None and not _may(request, "s3:ListAllMyBuckets", None):
         visible = tuple(each for each in runtime.paced(page.entries) if _is_visible(request, each.name))
         if not visible and not page.is_truncated:
-            raise AccessDenied
+            raise denied(request, "s3:ListAllMyBuckets")
         page = replace(page, entries=visible)
     store_id = lookup.store_id(request.store)
     return xml_response(

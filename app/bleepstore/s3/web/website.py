@@ -275,7 +275,7 @@ class Websites:
                 raise
             error.fields["ErrorDocument"] = f"{key}: {other.message}"
             raise error from None
-        visit.outcome.code = error.code
+        visit.outcome.fail_with(error)
         response.status = error.status
         # The error document's ETag, Last-Modified and Accept-Ranges do not apply to the requested URL.
         described = [
@@ -294,7 +294,7 @@ def _redirect(redirect: Redirect, visited: RequestedUrl, matched_prefix: str | N
 
 
 def _error_response(error: S3Error, outcome: Outcome) -> S3Response:
-    outcome.code = error.code
+    outcome.fail_with(error)
     if error.status == 304:
         return S3Response(304, list(error.headers))
     headers = [*_headers_of(error), ("Content-Type", "text/html; charset=utf-8")]

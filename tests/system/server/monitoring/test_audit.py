@@ -14,7 +14,7 @@ import pytest
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from bleepstore.observe.audit import AuditFile
+from bleepstore.observe.audit_file import AuditFile
 from tests.api.s3 import raw
 from tests.support.audit_log import audit_records
 from tests.support.servers import RunningServer

@@ -16,12 +16,12 @@ from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.core.objects.read import Chunks
 from bleepstore.domain.config.notifications import MINIO_EVENTS, check_pattern, event_names
 from bleepstore.domain.encryption import SSE_C
-from bleepstore.domain.errors import AccessDenied, InvalidArgument, NoSuchBucket, S3Error
+from bleepstore.domain.errors import InvalidArgument, NoSuchBucket, S3Error
 from bleepstore.domain.events import Event, EventRule
 from bleepstore.domain.types import Bucket, Version
 from bleepstore.events.notifications import records
 from bleepstore.events.notifications.listeners import Listeners
-from bleepstore.s3.access.authorize import PolicyContext
+from bleepstore.s3.access.authorize import PolicyContext, denied
 from bleepstore.s3.access.long_requests import Caller
 from bleepstore.s3.parsing.body import require_client
 from bleepstore.s3.request import Query, S3Request, S3Response
@@ -121,7 +121,7 @@ class _Rights:
             current = self._look_up(self._bucket.name)
             self._bucket = current if current is not None and current.id == self._bucket.id else self._bucket
         if not self._permits(request.rule.action, self._bucket):
-            raise AccessDenied
+            raise denied(request, request.rule.action)
 
     def cover(self, event: Event) -> bool:
         """Return whether the listener may see an event. A listener to all buckets needs the permission for each."""

@@ -11,7 +11,6 @@ from bleepstore.core.objects import appends, write as objects
 from bleepstore.core.objects.write import Stored
 from bleepstore.domain.encryption import EncryptionSpec
 from bleepstore.domain.errors import (
-    AccessDenied,
     EncryptionTypeMismatch,
     InvalidArgument,
     InvalidRequest,
@@ -20,7 +19,7 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.types import Condition, Version
 from bleepstore.s3.access import stored_headers
-from bleepstore.s3.access.authorize import may, may_compare, policies_apply
+from bleepstore.s3.access.authorize import policies_apply, require, require_compare
 from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.parsing.encryption import PREFIX, key_of, new_object_encryption_headers, written_headers
 from bleepstore.s3.request import WRITE_OFFSET, S3Request, S3Response
@@ -53,8 +52,7 @@ def append_object(request: S3Request) -> S3Response:
             raise InvalidWriteOffset
         return _create(request, condition)
     # Success or failure reveals the object's size, so the caller must be allowed to know it.
-    if not may_compare(request, request.key):
-        raise AccessDenied
+    require_compare(request, request.key)
     if offset != version.size_bytes:
         raise InvalidWriteOffset
     if condition is not None and not condition.holds_for(version):
@@ -112,8 +110,7 @@ def _authorise_append(request: S3Request, version: Version) -> None:
 
 
 def _require_put(request: S3Request) -> None:
-    if not may(request, "s3:PutObject", request.key):
-        raise AccessDenied
+    require(request, "s3:PutObject", request.key)
 
 
 def _offset(request: S3Request) -> int:

@@ -11,10 +11,10 @@ from bleepstore.core.objects import copies
 from bleepstore.domain import conditions, encryption
 from bleepstore.domain.errors import BlobMissing, InvalidArgument, InvalidRequest
 from bleepstore.domain.types import Lookup, Version, Versioning
-from bleepstore.s3 import xml
+from bleepstore.s3 import object_log, xml
 from bleepstore.s3.access import annotations as annotating
-from bleepstore.s3.access.authorize import disambiguate_source, require_tags_of_source
 from bleepstore.s3.access.conditional import write_condition
+from bleepstore.s3.access.sources import disambiguate_source, require_tags_of_source
 from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.parsing.encryption import PREFIX, SOURCE_CUSTOMER, key_of, new_object_encryption_headers
 from bleepstore.s3.parsing.headers import checksum_algorithm
@@ -84,7 +84,7 @@ def source_of(request: S3Request) -> tuple[Lookup, Version]:
 
     Raises: InvalidArgument, PreconditionFailed (x-amz-copy-source-if-*), and the errors of `look_up_source`.
     """
-    found = access_logs.look_up_source(request, *copy_source.read(request.headers))
+    found = object_log.look_up_source(request, *copy_source.read(request.headers))
     assert found.version is not None
     conditions.evaluate_copy_source(request.headers.get, found.version.etag, found.version.modified_ms)
     return found, found.version

@@ -11,26 +11,23 @@ from bleepstore.core.buckets.slashes import resolve_all
 from bleepstore.core.objects import write as objects
 from bleepstore.core.objects.write import DeleteTarget
 from bleepstore.domain import slashes
-from bleepstore.domain.config import names as documents
-from bleepstore.domain.errors import AccessDenied, InvalidRequest, NoSuchVersion, S3Error
+from bleepstore.domain.errors import InvalidRequest, NoSuchVersion, ObjectLocked, S3Error
 from bleepstore.domain.names import check_key, is_version_id
+from bleepstore.domain.object_records import DELETE, ObjectRecord
 from bleepstore.domain.types import Condition, Removed
 from bleepstore.runtime import paced
-from bleepstore.s3 import xml
-from bleepstore.s3.access.authorize import PolicyContext, may_compare, may_on_keys
+from bleepstore.s3 import object_log, xml
+from bleepstore.s3.access import messages
+from bleepstore.s3.access.authorize import PolicyContext, denied, may_on_keys, require_compare
 from bleepstore.s3.access.conditional import may_compare_version
-from bleepstore.s3.access.object_lock import asks_to_bypass
+from bleepstore.s3.access.object_lock import asks_to_bypass, explain_lock
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.routing.rule import Needs
-from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.domain.policy.patterns import Values
-    from bleepstore.s3 import access_logs
-else:
-    access_logs = LazyModule("bleepstore.s3.access_logs")
 
 bp = S3Blueprint("delete_objects")
 
@@ -53,12 +50,22 @@ def delete_objects(request: S3Request) -> S3Response:
         if error is None
     ]
     owner_id = request.principal.id or request.bucket.owner_id
-    removed = iter(objects.delete_objects(request.store, request.bucket.name, owner_id, targets))
-    outcomes = [
-        _outcome(item, next(removed) if error is None else error) for item, error in zip(items, errors, strict=True)
-    ]
-    if documents.ACCESS_LOG in request.bucket.documents:
-        access_logs.log_deletions(request, outcomes)
+    try:
+        removed = iter(objects.delete_objects(request.store, request.bucket.name, owner_id, targets))
+    except S3Error as failure:  # some of the objects may be gone all the same
+        object_log.record(
+            request, request.bucket, DELETE, [ObjectRecord(each.key, each.version_id, failure) for each in targets]
+        )
+        raise
+    results = [next(removed) if error is None else error for error in errors]
+    for item, result in zip(items, results, strict=True):
+        if isinstance(result, ObjectLocked):
+            explain_lock(request, result, item.key)
+    records = (
+        ObjectRecord.of_delete(item.key, item.version_id, result) for item, result in zip(items, results, strict=True)
+    )
+    object_log.record(request, request.bucket, DELETE, records, "BATCH.DELETE.OBJECT")
+    outcomes = map(_outcome, items, results)
     shown = [outcome for outcome in outcomes if isinstance(outcome, xml.results.NotDeleted) or not document.quiet]
     return xml_response(xml.results.delete_result(shown))
 
@@ -97,29 +104,32 @@ class _ItemPermissions:
         """Return whether the caller asked, and is allowed, to bypass governance retention for this item."""
         return self._asks_to_bypass and item.version_id is not None and self._may("s3:BypassGovernanceRetention", item)
 
-    def may_delete(self, item: xml.read.DeleteItem) -> bool:
-        if not self._may("s3:DeleteObject" if item.version_id is None else "s3:DeleteObjectVersion", item):
-            return False
+    def require_delete(self, item: xml.read.DeleteItem) -> None:
+        """Raises: AccessDenied."""
+        request, action = self._request, "s3:DeleteObject" if item.version_id is None else "s3:DeleteObjectVersion"
+        if not self._may(action, item):
+            raise messages.denied(request, action, request.bucket, item.key, None, self._context(item))
         condition = _condition(item)
         if condition is None or not condition.compares:
-            return True
-        if item.version_id is not None:
-            return may_compare_version(self._request, item.key, item.version_id)
-        return may_compare(self._request, item.key)
+            return
+        if item.version_id is None:
+            require_compare(request, item.key)
+        elif not may_compare_version(request, item.key, item.version_id):
+            raise denied(request, "s3:GetObjectVersion", item.key)
 
     def _may(self, action: str, item: xml.read.DeleteItem) -> bool:
         if action not in self._by_action:
             self._by_action[action] = may_on_keys(self._request, action, _ITEM_CONDITION_KEYS)
-        return self._by_action[action](item.key, self._condition_values(item))
+        context = self._context(item)
+        return self._by_action[action](item.key, lambda name: context.policy_value(name, None))
 
-    def _condition_values(self, item: xml.read.DeleteItem) -> Values:
-        """Return a function that supplies the values of policy condition keys for one item of the request."""
+    def _context(self, item: xml.read.DeleteItem) -> ContextOverride:
+        """Return the values of policy condition keys for one item of the request."""
         item_values = {"s3:versionid": item.version_id, "s3:if-match": item.etag}
-        context = ContextOverride(
+        return ContextOverride(
             PolicyContext(self._request),
             {name: None if text is None else (text,) for name, text in item_values.items()},
         )
-        return lambda name: context.policy_value(name, None)
 
 
 def _item_error(
@@ -130,9 +140,10 @@ def _item_error(
         check_key(item.key)
         if item.version_id is not None and not is_version_id(item.version_id):
             return NoSuchVersion()
-        return refused.get(item.key) if permissions.may_delete(item) else AccessDenied()
+        permissions.require_delete(item)
     except S3Error as error:
-        return error
+        return error.with_traceback(None)
+    return refused.get(item.key)
 
 
 def _condition(item: xml.read.DeleteItem) -> Condition | None:

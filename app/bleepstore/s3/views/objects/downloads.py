@@ -21,11 +21,13 @@ from bleepstore.core.objects import versions
 from bleepstore.domain.encryption import SSE_C
 from bleepstore.domain.errors import AccessDenied, BlobMissing, InvalidArgument, InvalidRequest, NoSuchKey
 from bleepstore.domain.names import check_key
+from bleepstore.domain.object_records import READ, ObjectRecord
 from bleepstore.domain.types import ListQuery, Lookup
 from bleepstore.runtime import paced
 from bleepstore.runtime.transfer_memory import BUDGET
-from bleepstore.s3.access.authorize import require_source
+from bleepstore.s3 import object_log
 from bleepstore.s3.access.kms import DECRYPT, require_kms
+from bleepstore.s3.access.sources import require_source
 from bleepstore.s3.parsing.body import read_all, require_client
 from bleepstore.s3.parsing.encryption import key_of
 from bleepstore.s3.request import S3Request, S3Response
@@ -101,6 +103,7 @@ class _Finder:
                 is_gone = not self._is_list and (found.version is None or found.version.is_delete_marker)
                 if not (self.skips_unreadable or is_gone):
                     error.fields.setdefault("Key", key)
+                    object_log.record(request, request.bucket, READ, [ObjectRecord(key, error=error)])
                     raise
 
     def require_all(self, keys: Sequence[str]) -> Iterator[archives.Found]:
@@ -126,10 +129,20 @@ def _archive(request: S3Request, objects: Iterable[archives.Found], finder: _Fin
         raise InvalidArgument.about(ARCHIVE, kind, f"{ARCHIVE} must be tar or zip.")
     writer = archives.Tar() if kind == "tar" else archives.Zip()
     BUDGET.require_room(archives.BASE_BYTES)
-    body = archives.write(request.store, objects, lambda key: next(finder.find([key]), None), writer)
+    body = archives.write(
+        request.store, _recorded(request, objects), lambda key: next(finder.find([key]), None), writer
+    )
     name = (request.query.get("prefix") or "").rstrip("/").rpartition("/")[2] or request.bucket.name
     disposition = f"attachment; filename*=UTF-8''{quote(name, safe='')}.{kind}"
     return S3Response(200, [("Content-Type", _TYPES[kind]), ("Content-Disposition", disposition)], body)
+
+
+def _recorded(request: S3Request, objects: Iterable[archives.Found]) -> Iterable[archives.Found]:
+    def record(found: archives.Found) -> archives.Found:
+        object_log.record(request, request.bucket, READ, [object_log.of_read(request.bucket, found.version)])
+        return found
+
+    return objects if request.store.audit is None else map(record, objects)
 
 
 def _while_connected(request: S3Request, keys: Iterable[str]) -> Iterator[str]:

@@ -14,9 +14,10 @@ from bleepstore.domain.quotas import counted
 from bleepstore.domain.types import Checksum, Upload, UploadQuery
 from bleepstore.s3 import slashes, xml
 from bleepstore.s3.access import stored_headers
-from bleepstore.s3.access.authorize import authorise, disambiguate_source, may, may_use_any_upload, policies_apply
+from bleepstore.s3.access.authorize import authorise, denied, may, may_use_any_upload, policies_apply
 from bleepstore.s3.access.conditional import write_condition
 from bleepstore.s3.access.kms import DECRYPT, GENERATE, require_kms
+from bleepstore.s3.access.sources import disambiguate_source
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.parsing.encryption import (
     KEY_ID,
@@ -240,7 +241,7 @@ def _upload(request: S3Request) -> Upload:
         # Report a missing upload only to callers who may use other users' uploads or write to the key.
         if may_use_any_upload(request) or may(request, "s3:PutObject", request.key):
             raise
-        raise AccessDenied from None
+        raise denied(request, request.rule.action, request.key) from None
     if request.rule.action == "s3:PutObject" and replica_id_of(upload):
         raise AccessDenied("The upload belongs to a replica, so only replication can add to it or complete it.")
     require_upload(request, upload)
@@ -259,7 +260,7 @@ def require_upload(request: S3Request, upload: Upload) -> None:
             request, upload, partial(_require_write, is_initiator=is_initiator), or_none=is_initiator
         )
     elif not is_initiator and not may_use_any_upload(request):
-        raise AccessDenied
+        raise denied(request, request.rule.action, request.key)
 
 
 def _is_caller(request: S3Request, user_id: str) -> bool:
@@ -269,7 +270,7 @@ def _is_caller(request: S3Request, user_id: str) -> bool:
 def _require_write(request: S3Request, *, is_initiator: bool) -> None:
     authorise(request)
     if not is_initiator and not may_use_any_upload(request):
-        raise AccessDenied
+        raise denied(request, request.rule.action, request.key)
 
 
 def expected_object(request: S3Request) -> uploads.ExpectedObject:

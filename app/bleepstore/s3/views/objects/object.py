@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from bleepstore.core.objects import write as objects
+from bleepstore.domain.errors import ObjectLocked
 from bleepstore.domain.types import Removed, Versioning
 from bleepstore.s3 import minio_headers
 from bleepstore.s3.access.conditional import delete_condition, write_condition
-from bleepstore.s3.access.object_lock import bypasses_governance
+from bleepstore.s3.access.object_lock import bypasses_governance, explain_lock
 from bleepstore.s3.parsing.encryption import new_object_encryption_headers
 from bleepstore.s3.parsing.headers import (
     FORCE_DELETE,
@@ -78,15 +79,14 @@ def delete_object(request: S3Request) -> S3Response:
         minio_headers.require_plain_delete(request)
     condition = delete_condition(request)
     owner_id = request.principal.id or request.bucket.owner_id
-    removed = objects.delete_object(
-        request.store,
-        request.bucket.name,
-        request.key,
-        request.version_id,
-        owner_id,
-        condition,
-        bypasses_governance=bypasses_governance(request),
-    )
+    try:
+        removed = objects.delete_object(
+            request.store, request.bucket.name, request.key, request.version_id, owner_id, condition,
+            bypasses_governance=bypasses_governance(request),
+        )  # fmt: skip
+    except ObjectLocked as error:
+        explain_lock(request, error, request.key)
+        raise
     return S3Response(204, _removed_headers(removed, request.version_id))
 
 

@@ -20,11 +20,12 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.names import check_key
+from bleepstore.domain.object_records import DELETE, ObjectRecord
 from bleepstore.domain.renames import Token
 from bleepstore.domain.types import Condition, Published, Version
-from bleepstore.s3 import slashes
+from bleepstore.s3 import object_log, slashes
 from bleepstore.s3.access import annotations as annotating, stored_headers
-from bleepstore.s3.access.authorize import PolicyContext, authorise, may, policies_apply
+from bleepstore.s3.access.authorize import PolicyContext, authorise, denied, may, policies_apply, require
 from bleepstore.s3.access.conditional import require_comparable
 from bleepstore.s3.access.kms import DECRYPT, require_kms, require_kms_for_new
 from bleepstore.s3.parsing import copy_source
@@ -51,14 +52,15 @@ def rename_object(request: S3Request) -> S3Response:
     for _ in range(ATTEMPTS_MAX):
         found = lookup.version(request.store, request.bucket.name, source, None).version
         version = None if found is None or found.is_delete_marker else found
-        _authorise_rename(request, source, version)
+        _authorise_rename(request, source, version, target_condition)
         if version is not None:
             _require_unambiguous(request)
-        require_comparable(request, target_condition)
         try:
             published = _rename(request, source, version, source_condition, target_condition, token)
         except ConditionalRequestConflict:
             continue  # the source was replaced, so check permissions again for the new object
+        if version is not None:
+            object_log.record(request, request.bucket, DELETE, [ObjectRecord(source, size_bytes=version.size_bytes)])
         return S3Response(200, version_id_header(published))
     raise ConditionalRequestConflict
 
@@ -93,7 +95,7 @@ def _rename(
             # The source exists, so the error comes from a condition that requires an object at the destination.
             raise NoSuchKey(Key=request.key) from None
         if request.enforces_access and not may_list(request.principal, request.bucket, source, PolicyContext(request)):
-            raise AccessDenied from None
+            raise denied(request, "s3:GetObject", source) from None
         raise NoSuchKey(Key=source) from None
 
 
@@ -148,16 +150,18 @@ def _token(request: S3Request, source: str) -> Token | None:
     return Token(text, hashlib.sha256("\0".join(parameters).encode()).hexdigest())
 
 
-def _authorise_rename(request: S3Request, source: str, version: Version | None) -> None:
+def _authorise_rename(request: S3Request, source: str, version: Version | None, condition: Condition | None) -> None:
     """Check that the caller may both copy the source object, with all its properties, and delete the source object.
 
     Raises: AccessDenied.
     """
     others = [item for item in request.headers if item[0] != copy_source.HEADER]
     request.described = Headers([*others, (copy_source.HEADER, quote(f"{request.bucket.name}/{source}"))])
+    # These come first, so that the message of a denial does not depend on whether the source exists.
+    require(request, "s3:DeleteObject", source)
+    require_comparable(request, condition)
     if version is not None:
-        if not may(request, "s3:GetObject", source, version):
-            raise AccessDenied
+        require(request, "s3:GetObject", source, version)
         if policies_apply(request):
             stored_headers.require(request, version, authorise)
         require_kms(request, version, DECRYPT)
@@ -166,5 +170,3 @@ def _authorise_rename(request: S3Request, source: str, version: Version | None) 
             raise AccessDenied("The object has tags. Moving them needs s3:GetObjectTagging and s3:PutObjectTagging.")
         annotating.require_movable(request, version)
         public_access.refuse_public_object(request.bucket, version)
-    if not may(request, "s3:DeleteObject", source):
-        raise AccessDenied
