@@ -45,12 +45,17 @@ def _total(name: str, by: str = "", where: str = "", combine: str = "max") -> st
     return f"sum{grouped} ({_per_store(f'bleepstore_{name}{{SELECT{where}}}', by, combine)})"
 
 
+def _largest(title: str, name: str, text: str = "") -> Panel:
+    """Return a panel of the ten buckets with the highest values of a gauge in bytes."""
+    total = _total(name, "bucket", ',bucket=~"$bucket"')
+    return Panel(f"{title} (top 10)", (Query(f"topk(10, {total})", "{{bucket}}"),), "bytes", "bargauge", text=text)
+
+
 def _stat(title: str, expr: str, unit: str = "short", **more: object) -> Panel:
     return Panel(title, (Query(expr),), unit, "stat", width=4, height=4, **more)  # type: ignore[arg-type]
 
 
 FAILED = "(" + _rate("s3_operations_total", where=',status=~"5.."') + " or vector(0))"
-LARGEST = "topk(10, " + _total("bucket_bytes", "bucket", ',bucket=~"$bucket"') + ")"
 # Nodes may name different buckets, so each node's buckets are summed first.
 STORED = "sum(" + _per_store("sum without (bucket) (bleepstore_bucket_bytes{SELECT})") + ")"
 BUSIEST = "topk(10, " + _rate("s3_requests_total", "bucket", ',bucket=~"$bucket"') + ")"
@@ -143,8 +148,10 @@ USERS = Row(
     (
         Panel("Requests by bucket (top 10)", (Query(BUSIEST, "{{bucket}}"),), "reqps"),
         Panel("Failed requests by bucket", (Query(_rate("s3_requests_total", "bucket, code", ',bucket=~"$bucket",code=~"[45].."'), "{{bucket}} {{code}}"),), "reqps"),
-        Panel("Largest buckets (top 10)", (Query(LARGEST, "{{bucket}}"),), "bytes", "bargauge"),
         Panel("Sizes of objects written", (Query("sum by (le) (increase(bleepstore_object_size_bytes_bucket{SELECT}[RATE]))", "{{le}}"),), "bytes", "heatmap"),
+        _largest("Largest buckets", "bucket_bytes", "The size of all versions, without incomplete uploads."),
+        _largest("Noncurrent versions by bucket", "bucket_noncurrent_bytes", "This size is part of the bucket's size."),
+        _largest("Incomplete uploads by bucket", "bucket_upload_bytes", "This size is not part of the bucket's size."),
     ),
 )  # fmt: skip
 

@@ -7,6 +7,8 @@ gauges:
   s3_requests_in_flight: 7
   bucket_bytes{bucket="photos"}: 3000
   bucket_bytes{bucket="films"}: 5000
+  bucket_noncurrent_bytes{bucket="films"}: 1500
+  bucket_upload_bytes{bucket="films"}: 600
   objects_total: 11
   multipart_uploads_open: 2
   disk_free_bytes{disk="storage"}: 25
@@ -95,8 +97,10 @@ panels:
   Rejected and throttled requests: [{total: 2 servers}]
   Requests by bucket (top 10): [{total: 10 servers}]
   Failed requests by bucket: [{total: 1 servers}]
-  Largest buckets (top 10): [{total: 8000 stores, lines: 2}]
   Sizes of objects written: [{total: 480 servers, lines: 2}]
+  Largest buckets (top 10): [{total: 8000 stores, lines: 2}]
+  Noncurrent versions by bucket (top 10): [{total: 1500 stores}]
+  Incomplete uploads by bucket (top 10): [{total: 600 stores}]
   Disk usage: [{total: 0.75 servers, lines: 1 servers}]
   Predicted free space in 24 hours: [{total: 25 servers, lines: 1 servers}]
   Stored bytes and objects: [{total: 8000 stores}, {total: 11 stores}]
