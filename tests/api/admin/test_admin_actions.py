@@ -127,6 +127,7 @@ OURS = [
     ("CreatePolicyVersion", "PUT", "policies/@", POLICY),
     ("DeletePolicy", "DELETE", "policies/@", None),
     ("ListAccessKeys", "GET", "credentials", None),
+    ("ListRoles", "GET", "roles", None),
     ("ListAccessKeys", "GET", "credentials/@-key", None),
     ("CreateAccessKey", "POST", "credentials", {"user": "@"}),
     ("UpdateAccessKey", "PATCH", "credentials/@-key", {"enabled": False}),
@@ -207,11 +208,12 @@ def test_denying_an_iam_action_blocks_the_equivalent_minio_admin_operation(
 def test_the_denial_tables_cover_every_identity_operation() -> None:
     """Every new operation needs a row in the tables above, unless IAM has no equivalent."""
     ours = {operation_of(method, f"/admin/{path}").name for _, method, path, _ in OURS}  # type: ignore[union-attr]
-    kinds = ("/admin/users", "/admin/groups", "/admin/policies", "/admin/credentials")
+    kinds = ("/admin/users", "/admin/groups", "/admin/roles", "/admin/policies", "/admin/credentials")
     assert ours == {name for name, each in operations().items() if each.path.startswith(kinds) and "Quota" not in name}
     minios = {path.partition("?")[0] for _, path, _ in (*MINIOS, *SEALED)}
     assert set(OPERATIONS) - minios == {
         "datausageinfo",
+        "trace",
         "del-config-kv",
         "get-config-kv",
         "set-config-kv",
