@@ -564,6 +564,17 @@ groups:
           summary: BleepStore at {{ $labels.instance }} has dropped events of {{ $labels.consumer }}
           description: "{{ $value | humanize }} changes were dropped from the backlog in the last hour. Their events will not be delivered."
           runbook: docs/operate/alerts.md#bleepstoredropsevents
+      - alert: BleepStoreDropsAuditRecords
+        expr: |-
+          (
+            increase(bleepstore_audit_dropped_total[1h])
+            and on (job, namespace, pod, instance) up
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ $labels.instance }} has lost audit records for a {{ $labels.kind }}
+          description: "{{ $value | humanize }} records could not be written or delivered in the last hour."
+          runbook: docs/operate/alerts.md#bleepstoredropsauditrecords
       - alert: BleepStoreQueueIsDown
         expr: bleepstore_queue_up == 0
         for: 5m

@@ -344,6 +344,13 @@ BleepStoreDropsEvents:
     feed_dropped_total{consumer="queue"}: 0x10 500x80
   silent:
     feed_dropped_total{consumer="queue"}: 500x90
+BleepStoreDropsAuditRecords:
+  about: server
+  at: 30
+  fires:
+    audit_dropped_total{kind="target"}: 0x10 500x80
+  silent:
+    audit_dropped_total{kind="target"}: 500x90
 BleepStoreQueueIsDown:
   about: server
   at: 15
