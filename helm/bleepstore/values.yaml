@@ -39,18 +39,26 @@ encryption:
 # removed.
 buckets: []
 # Additional users: {accessKey: ann, secretKey: …}, or {accessKey: ann, existingSecret: …, existingSecretKey: …}. A user
-# with a policy may do what the policy allows. A user without one owns only the buckets that they create.
+# with a policy may do what the policy allows. A user without one owns only the buckets that they create. Removing an
+# entry here or in svcaccts revokes its key.
 users: []
 policies: [] # {name: photos, statements: [{resources: ["arn:aws:s3:::photos/*"], actions: ["s3:GetObject"]}]}; optional: effect, conditions
 svcaccts: [] # additional access keys for users with a policy: {accessKey: …, secretKey: …, user: ann}, or with existingSecret; policy: {statements: […]} narrows a key's permissions
 # A state file (docs/tasks/state.md) with buckets and their settings, groups, roles and targets. It goes into a ConfigMap, so
 # write secrets as ${NAME}, and set those variables with extraEnv.
 state: {}
-# The server applies state, policies, users with a policy and svcaccts when it starts, so a change restarts it. This Job
-# can apply them instead, after each install and upgrade. It sees neither extraEnv nor extraVolumes.
+# This Job applies state, policies, users with a policy and svcaccts to the running server, after each install, upgrade
+# and rollback. Without it, the server applies them when it starts, so a change restarts it.
 identitiesJob:
-  enabled: false
-  resources: {}
+  enabled: null # by default true, unless `state` needs files or variables that only the server has, or the Job could not log in
+  resources: {} # defaults to small requests and the server's limits
+  podAnnotations: {}
+
+# This Job tries the new image, settings and state before each upgrade. A mistake fails the upgrade, which then changes
+# nothing.
+upgradeCheck:
+  enabled: true
+  resources: {} # defaults to small requests and the server's limits
   podAnnotations: {}
 
 metadata:
@@ -106,7 +114,8 @@ cluster:
 # because SQLite is unsafe on a network file system.
 persistence:
   enabled: true # if false, the data is lost when the pod is deleted
-  existingClaim: ""
+  existingClaim: "" # a claim to use instead of a new one. If it has MinIO's data, the server takes them over
+  subPath: "" # the directory in the volume that holds the data, as in MinIO's chart
   storageClass: "" # defaults to global.storageClass, then to the cluster's default; "-" means no storage class
   accessModes: [ReadWriteOnce]
   size: 10Gi

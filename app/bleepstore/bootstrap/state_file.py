@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.admin.state_file import plan, seeds
+from bleepstore.admin.state_file import managed_keys, plan, seeds
 from bleepstore.admin.state_file.workspace import Workspace, unrecorded
 from bleepstore.bootstrap.declared_state import DeclaredState
 from bleepstore.bootstrap.late_buckets import create_once_read
@@ -74,12 +74,16 @@ class StateFileFeature(Feature):
 
 
 def _rehearse(file: StateFile, store: Store, default_buckets: Sequence[DefaultBucket] = ()) -> None:
-    if _was_accepted(file, store):
-        return
+    if not _was_accepted(file, store):
+        _raise_problems(file, problems_in(file, store, default_buckets))
+
+
+def problems_in(file: StateFile, store: Store, default_buckets: Sequence[DefaultBucket]) -> list[plan.Problem]:
+    """Return what would keep a server from applying the file, and change nothing."""
     space = Workspace(store, _ACTOR, unrecorded)
     with space.rehearsal(()) if default_buckets else nullcontext(space) as base:
         defaults.ensure(base.store, default_buckets, base.identities.root.id)  # the file may refer to them
-        _raise_problems(file, plan.apply(base, file.state, is_dry=True))
+        return plan.apply(base, file.state, is_dry=True).problems
 
 
 def stages(file: StateFile, store: Store, record: Recorder = unrecorded) -> list[Callable[[], None]]:
@@ -97,9 +101,9 @@ def stages(file: StateFile, store: Store, record: Recorder = unrecorded) -> list
     def apply_local() -> None:
         # Another server may create an entry between the rehearsal and the step. Only a real problem occurs twice.
         seen = set()
-        while (result := _apply(space, file.state | {"buckets": local})).problems:
-            if (problem := (result.problems[0].at, result.problems[0].code)) in seen:
-                _raise_problems(file, result)
+        while problems := _apply(space, file.state | {"buckets": local}, file.manager):
+            if (problem := (problems[0].at, problems[0].code)) in seen:
+                _raise_problems(file, problems)
             seen.add(problem)
         if not _was_accepted(file, store):
             properties.STATE_FILE.offer(store.metadata, _digest(file))
@@ -119,11 +123,11 @@ def _keys_that_wait(bucket: Entry) -> set[str]:
     return later | {"versioning"} if bucket.get("versioning") in (False, "Suspended") else later
 
 
-def _apply(space: Workspace, state: State) -> plan.Result:
-    result = plan.apply(space, state)
+def _apply(space: Workspace, state: State, manager: str = "") -> list[plan.Problem]:
+    result = managed_keys.apply(space, state, manager)
     for each in result.changes:
         _log.info("state.changed", extra={"kind": each.kind, "entry": each.name, "change": each.change})
-    return result
+    return result.problems
 
 
 def _seed(space: Workspace, bucket: str, paths: dict[str, Path]) -> None:
@@ -145,9 +149,9 @@ def _digest(file: StateFile) -> str:
     return sha256(json.dumps(file.state).encode()).hexdigest()[:6]
 
 
-def _raise_problems(file: StateFile, result: plan.Result) -> None:
-    if result.problems:
-        raise ConfigError(runtime.offload(file.explain, result.problems[0].at, result.problems[0].message))
+def _raise_problems(file: StateFile, problems: list[plan.Problem]) -> None:
+    if problems:
+        raise ConfigError(runtime.offload(file.explain, problems[0].at, problems[0].message))
 
 
 class Provisioner:

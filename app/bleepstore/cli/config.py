@@ -1,6 +1,6 @@
-"""`bleepstore config show` and `config check`.
+"""`bleepstore config show`, `config check` and `config check-upgrade`.
 
-The latter runs the server's startup checks without starting a server or creating any data. It checks the settings,
+The second runs the server's startup checks without starting a server or creating any data. It checks the settings,
 this machine's directories and listen addresses, and the stored data.
 """
 
@@ -27,6 +27,7 @@ from bleepstore.bootstrap.store_factory import (
 )
 from bleepstore.cli import config_show
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
+from bleepstore.cli.spellings import add_endpoint_url
 from bleepstore.config import Config
 from bleepstore.config.display import shown
 from bleepstore.config.kinds import ConfigError
@@ -54,6 +55,11 @@ def add_command(commands: Commands, text: str) -> None:
     group.add("check", check, "Check whether the server would start.").add_argument(
         "--offline", action="store_true", help="check only the settings, not this machine or the stored data"
     )
+    text = "Check new settings and a new state file without the server's data, before they replace the running ones."
+    parser = group.add("check-upgrade", check_upgrade, text)
+    parser.add_argument("--state", default="", metavar="FILE", help="the new state file; default: server.state_file")
+    add_endpoint_url(parser, "address of the running server's administration API; default: server.admin_bind")
+    parser.set_defaults(offline=True)
     group.add("show", show, "Print every setting and its source, with secrets masked.")
 
 
@@ -90,6 +96,16 @@ def check(invocation: Invocation) -> int:
         print("the configuration is valid")
     print(config_show.where(config, invocation.sources), end="")
     return PROBLEMS if problems else OK
+
+
+def check_upgrade(invocation: Invocation) -> int:
+    """Raises: ConfigError if the settings or the state file have a mistake."""
+    from bleepstore.cli.config_upgrade import check_state
+
+    config, options = invocation.config, invocation.options
+    if path := options.state or config.server.state_file:
+        check_state(config, path, options.endpoint_url)
+    return check(invocation)
 
 
 def _warn_about_targets(config: Config) -> None:

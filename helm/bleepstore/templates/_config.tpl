@@ -148,6 +148,11 @@
   value: /etc/bleepstore/config/bleepstore.yaml
 - name: BLEEPSTORE_DATA_DIR
   value: /data
+{{- if and (include "bleepstore.hasClaim" .) .Values.persistence.existingClaim }}
+{{- /* If the claim was MinIO's, the server takes it over. */}}
+- name: CHART_EXISTING_CLAIM_DIR
+  value: /data
+{{- end }}
 {{- if not .Values.auth.identitySecret }}
 {{- /* This sets auth.spare_identity_key_file, under a name that an older image ignores. */}}
 - name: CHART_SPARE_IDENTITY_KEY_FILE

@@ -11,19 +11,56 @@
 {{- if or .Values.state (include "bleepstore.hasIdentities" .) -}}true{{- end -}}
 {{- end -}}
 
-{{/* "true" if the server applies the state file itself. */}}
-{{- define "bleepstore.mountsState" -}}
-{{- if not (.Values.identitiesJob).enabled -}}{{ include "bleepstore.hasState" . }}{{- end -}}
+{{/* JSON: the names of the environment variables that `state` uses. */}}
+{{- define "bleepstore.stateVariables" -}}
+{{- $names := list -}}
+{{- range regexFindAll `\$\{[A-Z_][A-Z0-9_]*[-:?+=}]` (toJson .Values.state) -1 -}}
+{{- $names = append $names (regexFind `[A-Z0-9_]+` .) -}}
+{{- end -}}
+{{- toJson $names -}}
 {{- end -}}
 
-{{/* The sources of a projected volume with the state file and its secret keys. */}}
+{{/* "true" if a Job applies the state file. By default it does, unless it would lack something that the server has. */}}
+{{- define "bleepstore.usesJob" -}}
+{{- $usesJob := (.Values.identitiesJob).enabled -}}
+{{- if kindIs "invalid" $usesJob -}}
+{{- $variables := include "bleepstore.stateVariables" . | fromJsonArray -}}
+{{- range .Values.extraEnv -}}
+{{- if not (contains "$(" (toString .value)) }}{{ $variables = without $variables .name }}{{ end -}}
+{{- end -}}
+{{- $needsFiles := regexMatch `"(seed|secret_key_file)":"` (toJson .Values.state) -}}
+{{- $isLockedOut := and .Values.tls.clientCaSecret (not .Values.tls.clientCertSecret) -}}
+{{- $isOpen := not (dig "auth" "enabled" true .Values.config) -}}
+{{- $usesJob = not (or $variables $needsFiles $isLockedOut $isOpen (include "bleepstore.hasOldImage" .)) -}}
+{{- end -}}
+{{- if $usesJob -}}true{{- end -}}
+{{- end -}}
+
+{{/*
+"true" if the server applies the state file when it starts: instead of the Job, or because a new pod has lost what the
+Job applied. It needs even an empty one, to remove the last key.
+*/}}
+{{- define "bleepstore.mountsState" -}}
+{{- $isVolatile := or (eq .Values.metadata.engine "memory") (not (or (include "bleepstore.hasClaim" .) (include "bleepstore.isShared" .))) -}}
+{{- $hasOwnFile := (.Values.config.server).state_file -}}
+{{- if include "bleepstore.usesJob" . -}}
+{{- if and $isVolatile (not $hasOwnFile) -}}true{{- end -}}
+{{- else if or (include "bleepstore.hasState" .) (not (or $hasOwnFile (include "bleepstore.hasOldImage" .))) -}}
+true
+{{- end -}}
+{{- end -}}
+
+{{/* The sources of a projected volume with the state file and its secret keys. A key in the values does not change them. */}}
 {{- define "bleepstore.stateSources" -}}
 {{- $name := printf "%s-identities" (include "bleepstore.fullname" .) -}}
 - configMap: {name: {{ $name }}}
+- secret: {name: {{ $name }}, optional: true}
 {{- range include "bleepstore.identityKeys" . | fromJsonArray }}
+{{- if .given.existingSecret }}
 - secret:
-    name: {{ default $name .given.existingSecret | quote }}
-    items: [{key: {{ ternary .given.existingSecretKey .file (not (empty .given.existingSecret)) | quote }}, path: keys/{{ .file }}}]
+    name: {{ .given.existingSecret | quote }}
+    items: [{key: {{ .given.existingSecretKey | quote }}, path: {{ .file }}}]
+{{- end }}
 {{- end }}
 {{- end -}}
 
@@ -39,9 +76,9 @@
 {{- toJson $all | sha256sum | trunc 8 -}}
 {{- end -}}
 
-{{/* "true" if other pods can reach the administration API. The Job needs that, and so may the users' own programs. */}}
+{{/* "true" if other pods can reach the administration API. The Job and the check need that, and so may the users' own programs. */}}
 {{- define "bleepstore.hasAdmin" -}}
-{{- if or (.Values.admin).enabled (.Values.identitiesJob).enabled (include "bleepstore.hasIdentities" .) -}}true{{- end -}}
+{{- if or (.Values.admin).enabled (include "bleepstore.usesJob" .) (include "bleepstore.hasState" .) -}}true{{- end -}}
 {{- end -}}
 
 {{- define "bleepstore.adminPort" -}}{{ int (default 9002 (.Values.admin).port) }}{{- end -}}
@@ -68,16 +105,19 @@
 {{/* JSON: all access keys of `users` and `svcaccts` for the state file. `file` names the secret key's file, which is also its key in the chart's Secret. */}}
 {{- define "bleepstore.identityKeys" -}}
 {{- $all := list -}}
-{{- range $at, $user := .Values.users -}}
+{{- range $user := .Values.users -}}
 {{- if $user.policy -}}
-{{- $all = append $all (dict "file" (printf "user-%d" $at) "owner" (default $user.accessKey $user.name) "given" $user) -}}
+{{- $all = append $all (dict "file" (include "bleepstore.keyFile" $user) "owner" (default $user.accessKey $user.name) "given" $user) -}}
 {{- end -}}
 {{- end -}}
-{{- range $at, $account := .Values.svcaccts -}}
-{{- $all = append $all (dict "file" (printf "svcacct-%d" $at) "owner" (include "bleepstore.ownerOf" (list $ .user)) "policy" .policy "given" $account) -}}
+{{- range $account := .Values.svcaccts -}}
+{{- $all = append $all (dict "file" (include "bleepstore.keyFile" $account) "owner" (include "bleepstore.ownerOf" (list $ .user)) "policy" .policy "given" $account) -}}
 {{- end -}}
 {{- toJson $all -}}
 {{- end -}}
+
+{{/* Named after the access key, because a running pod may see a new Secret beside the old ConfigMap. */}}
+{{- define "bleepstore.keyFile" -}}key-{{ toString .accessKey | sha256sum | trunc 16 }}{{- end -}}
 
 {{/* Takes (list $ user). Returns the user's name, given either that name or, as in MinIO's values, the access key. */}}
 {{- define "bleepstore.ownerOf" -}}
@@ -101,13 +141,16 @@
 {{- end -}}
 {{- $keys := list -}}
 {{- range include "bleepstore.identityKeys" . | fromJsonArray -}}
-{{- $key := dict "access_key" .given.accessKey "user" .owner "secret_key_file" (printf "keys/%s" .file) -}}
+{{- $key := dict "access_key" .given.accessKey "user" .owner "secret_key_file" .file -}}
 {{- if .policy -}}{{- $_ := set $key "policy" (include "bleepstore.policy" (list (printf "svcaccts: %s: policy" .given.accessKey) .policy) | fromJson) -}}{{- end -}}
 {{- $keys = append $keys $key -}}
 {{- end -}}
 {{- $state := deepCopy (default (dict) .Values.state) -}}
 {{- range $section, $entries := dict "policies" $policies "users" $users "keys" $keys -}}
 {{- $_ := set $state $section (concat $entries (default (list) (get $state $section))) -}}
+{{- end -}}
+{{- if not (include "bleepstore.hasOldImage" .) -}}
+{{- $_ := set $state "manager" (printf "helm:%s/%s" .Release.Namespace (include "bleepstore.fullname" .)) -}}
 {{- end -}}
 {{- toPrettyJson $state -}}
 {{- end -}}

@@ -20,6 +20,27 @@ securityContext:
 {{- end }}
 {{- end -}}
 
+{{/* Takes (list $ suffix). Returns a hook's name. Without Helm, nothing deletes the last Job, which cannot be changed. */}}
+{{- define "bleepstore.jobName" -}}
+{{- $root := index . 0 -}}
+{{- include "bleepstore.fullname" $root }}-{{ index . 1 }}
+{{- if not (include "bleepstore.seesKubernetes" $root) -}}
+{{- $made := list (include "bleepstore.pod" $root) (include "bleepstore.stateChecksum" $root) ($root.Values.identitiesJob).resources ($root.Values.identitiesJob).podAnnotations ($root.Values.upgradeCheck).resources ($root.Values.upgradeCheck).podAnnotations $root.Values.service.port -}}
+-{{ compact $made | toJson | sha256sum | trunc 6 }}
+{{- end -}}
+{{- end -}}
+
+{{/* Takes further annotations. A service mesh's sidecar would keep a Job from ending. */}}
+{{- define "bleepstore.jobPodAnnotations" -}}
+annotations: {{ merge (deepCopy (default (dict) .)) (dict "sidecar.istio.io/inject" "false" "linkerd.io/inject" "disabled") | toJson }}
+{{- end -}}
+
+{{/* Takes (list $ values). JSON: the resources in these values, or else enough to satisfy a ResourceQuota. */}}
+{{- define "bleepstore.hookResources" -}}
+{{- $limits := pick (default (dict) ((index . 0).Values.resources).limits) "cpu" "memory" -}}
+{{- default (dict "requests" (dict "cpu" "10m" "memory" "64Mi") "limits" $limits) (index . 1).resources | toJson -}}
+{{- end -}}
+
 {{/* Takes (list $ resources). Returns the settings of an unprivileged container that can write only to its mounts. */}}
 {{- define "bleepstore.jobContainer" -}}
 {{- with index . 1 -}}

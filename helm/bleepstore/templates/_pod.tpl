@@ -11,7 +11,7 @@ metadata:
     checksum/config: {{ include "bleepstore.restartingConfig" . | sha256sum }}
     {{- /* The checksum is truncated so that it cannot be used to find a secret by brute force. */}}
     checksum/secrets: {{ list .Values.auth (include "bleepstore.ownUsers" .) | toJson | sha256sum | trunc 8 | quote }}
-    {{- if include "bleepstore.mountsState" . }}
+    {{- if and (include "bleepstore.mountsState" .) (not (include "bleepstore.usesJob" .)) }}
     checksum/state: {{ include "bleepstore.stateChecksum" . | quote }}
     {{- end }}
     {{- with merge (deepCopy .Values.podAnnotations) (deepCopy .Values.commonAnnotations) }}
@@ -147,7 +147,7 @@ runtimeClassName: {{ . | quote }}
   volumeMounts:
     - {name: config, mountPath: /etc/bleepstore/config, readOnly: true}
     - {name: auth, mountPath: /etc/bleepstore/auth, readOnly: true}
-    - {name: data, mountPath: /data}
+    - {name: data, mountPath: /data{{ with .Values.persistence.subPath }}, subPath: {{ . | quote }}{{ end }}}
     - {name: tmp, mountPath: /tmp}
     {{- if include "bleepstore.mountsState" . }}
     - {name: identities, mountPath: /etc/bleepstore/identities, readOnly: true}

@@ -50,6 +50,12 @@ class Rendered:
     def of(self, kind: str) -> list[Manifest]:
         return [each for each in self.manifests if each["kind"] == kind]
 
+    def job(self, component: str) -> Manifest:
+        """Return the Job `check`, `identities` or `loadtest`."""
+        label = "app.kubernetes.io/component"
+        (found,) = [each for each in self.of("Job") if each["metadata"]["labels"][label] == component]
+        return found
+
     def names(self, kind: str) -> list[str]:
         return [each["metadata"]["name"] for each in self.of(kind)]
 

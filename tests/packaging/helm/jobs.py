@@ -16,7 +16,7 @@ from tests.support.components import require_python
 
 TIMEOUT_S = 120
 Process = subprocess.CompletedProcess[str]
-WITH_JOB = "--set=identitiesJob.enabled=true"
+WITHOUT_JOB = "--set=identitiesJob.enabled=false"
 
 
 def run(sandbox: Sandbox, container: Manifest, endpoint: str, *arguments: str, **more: str) -> Process:
@@ -49,7 +49,7 @@ def search_path(sandbox: Sandbox, container: Manifest) -> str:
 
 def apply(chart: Rendered, pod: PodServer, place: Path, secrets: dict[str, Any]) -> subprocess.CompletedProcess[str]:
     """Run the Job's container unchanged, with the release's Service pointing to `pod`."""
-    spec = chart.one("Job")["spec"]["template"]["spec"]
+    spec = chart.job("identities")["spec"]["template"]["spec"]
     (container,) = spec["containers"]
     sandbox = Sandbox(chart, spec, place, secrets).fill()
     environ = sandbox.environment(container, image_environment())

@@ -106,9 +106,9 @@ class Sandbox:
             for source in [each, *each.get("projected", {}).get("sources", [])]:
                 if "secret" in source:
                     secret = source["secret"]
-                    if secret.get("optional") and secret["name"] not in self.chart.names("Secret"):
-                        continue
-                    files |= _chosen(secret, self._secret(secret.get("secretName") or secret["name"]))
+                    name = secret.get("secretName") or secret["name"]
+                    if not secret.get("optional") or name in (*self.secrets, *self.chart.names("Secret")):
+                        files |= _chosen(secret, self._secret(name))
                 if "configMap" in source:
                     files |= _chosen(source["configMap"], self._config_map(source["configMap"]["name"]))
             yield each["name"], files
@@ -119,7 +119,9 @@ class Sandbox:
     def _secret(self, name: str) -> dict[str, bytes]:
         if name in self.secrets:
             return {key: text.encode() for key, text in self.secrets[name].items()}
-        return {key: base64.b64decode(text) for key, text in self.chart.one("Secret", name)["data"].items()}
+        files = {key: base64.b64decode(text) for key, text in self.chart.one("Secret", name)["data"].items()}
+        moving = (key for key in files if key.endswith(".bleepstore.yaml"))  # the check's copy of the configuration
+        return files | {key: self.moved(self.chart.container, files[key].decode()).encode() for key in moving}
 
     def _config_map(self, name: str) -> dict[str, bytes]:
         """Return a ConfigMap's files, with the paths in the server's configuration rewritten like its mounts."""

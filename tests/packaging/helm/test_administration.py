@@ -1,4 +1,4 @@
-"""Tests administration in a cluster: the state file with its optional Job, and the admin API for other pods."""
+"""Tests administration in a cluster: the state file with or without its Job, and the admin API for other pods."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from botocore.exceptions import ClientError
 
 from tests.packaging.helm.charts import MAJORS, rendered, with_values
 from tests.packaging.helm.conftest import SECRETS
-from tests.packaging.helm.jobs import TIMEOUT_S, WITH_JOB, apply
+from tests.packaging.helm.jobs import TIMEOUT_S, WITHOUT_JOB, apply
 from tests.support.servers import boto_client
 from tests.support.waiting import PATIENCE_S
 
@@ -23,10 +23,12 @@ def test_users_are_created_and_limited_by_their_policies(
     start_pod: Any, secrets: dict[str, Any], tmp_path: Path, has_job: bool
 ) -> None:
     pod = start_pod(
-        "embedded-users", "--set=state.buckets[0].name=photos,state.buckets[0].tags.team=web", *[WITH_JOB] * has_job
+        "embedded-users",
+        "--set=state.buckets[0].name=photos,state.buckets[0].tags.team=web",
+        *[WITHOUT_JOB] * (not has_job),
     )
     chart = pod.sandbox.chart
-    assert bool(chart.of("Job")) == has_job
+    assert len(chart.of("Job")) == 1 + has_job
     for run in range(2 * has_job):  # an install and an upgrade
         done = apply(chart, pod, tmp_path / f"job{run}", secrets)
         assert (done.returncode, done.stderr) == (0, "")
@@ -59,7 +61,7 @@ def test_a_policy_that_does_not_exist_fails_the_job_with_the_reason(
     start_pod: Any, secrets: dict[str, Any], tmp_path: Path
 ) -> None:
     further = ("--set=users[0].accessKey=ann,users[0].secretKey=anns-secret-text,users[0].policy=photographer",)
-    pod = start_pod("default", *further, WITH_JOB)
+    pod = start_pod("default", *further)
     keys = {name: (pod.sandbox.place / "auth" / name).read_text() for name in ("access-key", "secret-key")}
     done = apply(pod.sandbox.chart, pod, tmp_path / "job", secrets | {"demo-bleepstore-auth": keys})
     assert done.returncode == 1
@@ -71,7 +73,7 @@ def test_the_job_trusts_the_servers_own_certificate(start_pod: Any, secrets: dic
         "--set=users[0].accessKey=ann,users[0].secretKey=anns-secret-text,users[0].policy=readwrite",
         "--set=auth.secretKey=a-long-random-text",
     )
-    pod = start_pod("embedded-tls", *further, WITH_JOB, scheme="https")
+    pod = start_pod("embedded-tls", *further, scheme="https")
     done = apply(pod.sandbox.chart, pod, tmp_path / "job", secrets)
     assert (done.returncode, done.stderr) == (0, "")
     names = pod.sandbox.chart.one("Certificate")["spec"]["dnsNames"]
@@ -99,11 +101,10 @@ def test_admin_commands_work_in_the_pod_without_settings(start_pod: Any) -> None
 
 
 @pytest.mark.parametrize("major", MAJORS)
-def test_default_values_render_no_admin_service_port_or_job(major: int) -> None:
-    chart = rendered(major, "default")
+def test_without_the_job_and_users_other_pods_cannot_reach_the_admin_api(major: int) -> None:
+    chart = rendered(major, "default", WITHOUT_JOB)
     assert [each["metadata"]["name"] for each in chart.of("Service")] == ["demo-bleepstore", "demo-bleepstore-headless"]
     assert "admin" not in {each["name"] for each in chart.container["ports"]}
-    assert chart.of("Job") == []
 
 
 @pytest.mark.parametrize("major", MAJORS)

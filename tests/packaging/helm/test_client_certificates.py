@@ -10,7 +10,7 @@ import pytest
 
 from tests.packaging.helm.charts import ROOT, rendered
 from tests.packaging.helm.installed import get
-from tests.packaging.helm.jobs import TIMEOUT_S, WITH_JOB, apply, pods_of_helm_test, require_locust, run, search_path
+from tests.packaging.helm.jobs import TIMEOUT_S, apply, pods_of_helm_test, require_locust, run, search_path
 from tests.packaging.helm.pods import Sandbox
 
 SECRET = "demo-bleepstore-tls"  # its certificate is its own CA
@@ -23,7 +23,7 @@ PROBES = ("startupProbe", "livenessProbe", "readinessProbe")
 
 def test_probes_jobs_and_tests_reach_the_server(start_pod: Any, secrets: dict[str, Any], tmp_path: Path) -> None:
     user = "--set=users[0].accessKey=ann,users[0].secretKey=anns-secret-text,users[0].policy=readwrite"
-    pod = start_pod("loadtest", *MUTUAL, user, WITH_JOB, "--set=loadtest.enabled=false", scheme="https")
+    pod = start_pod("loadtest", *MUTUAL, user, "--set=loadtest.enabled=false", scheme="https")
     chart = pod.sandbox.chart
     with pytest.raises(OSError, match="CERTIFICATE_REQUIRED"):
         get(f"{pod.endpoint}/healthz")
@@ -35,7 +35,7 @@ def test_probes_jobs_and_tests_reach_the_server(start_pod: Any, secrets: dict[st
 
     require_locust()
     chart = rendered(4, "loadtest", *MUTUAL)
-    spec = chart.one("Job")["spec"]["template"]["spec"]
+    spec = chart.job("loadtest")["spec"]["template"]["spec"]
     sandbox, locust = Sandbox(chart, spec, tmp_path / "load", secrets).fill(), spec["containers"][0]
     results += [run(sandbox, each, pod.endpoint, PYTHONPATH=str(ROOT / "app")) for each in spec["initContainers"]]
     results.append(run(sandbox, locust, pod.endpoint, PYTHONPATH=search_path(sandbox, locust)))

@@ -78,7 +78,7 @@ def test_the_load_test_job_runs_as_rendered(chart: Rendered, server: RunningServ
     Locust imports the server's code that the first one copied.
     """
     require_locust()
-    spec = chart.one("Job")["spec"]["template"]["spec"]
+    spec = chart.job("loadtest")["spec"]["template"]["spec"]
     sandbox = Sandbox(chart, spec, tmp_path / "pod", {}).fill()
     code, wait = spec["initContainers"]
     for container in (code, wait):
@@ -103,7 +103,7 @@ def test_the_load_test_job_runs_as_rendered(chart: Rendered, server: RunningServ
 
 def test_a_failing_load_test_fails_the_job(chart: Rendered, server: RunningServer, tmp_path: Path) -> None:
     require_locust()
-    spec = chart.one("Job")["spec"]["template"]["spec"]
+    spec = chart.job("loadtest")["spec"]["template"]["spec"]
     sandbox = Sandbox(chart, spec, tmp_path / "pod", {}).fill()
     locust = spec["containers"][0]
     path = f"{search_path(sandbox, locust)}:{ROOT / 'app'}"
@@ -126,4 +126,4 @@ def test_the_job_name_includes_the_revision_and_all_names_fit_63_characters() ->
     long = rendered(4, "loadtest", f"--set=fullnameOverride={'x' * 80}")
     for each in long.manifests:
         assert len(each["metadata"]["name"]) <= 63
-    assert long.one("Job")["metadata"]["name"].endswith("-loadtest-1")
+    assert long.job("loadtest")["metadata"]["name"].endswith("-loadtest-1")

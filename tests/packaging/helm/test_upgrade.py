@@ -134,6 +134,6 @@ def test_upgrade_can_reuse_old_values_that_lack_newer_sections(major: int) -> No
         major,
         None,
         secret,
-        "--set=cluster=null,grpc=null,website=null,encryption=null,admin=null,identitiesJob=null,state=null",
+        "--set=cluster=null,grpc=null,website=null,encryption=null,admin=null,identitiesJob=null,upgradeCheck=null,state=null",
     )
     assert without.text == rendered(major, None, secret).text

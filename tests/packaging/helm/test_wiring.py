@@ -77,7 +77,7 @@ def references(spec: Manifest) -> Iterator[tuple[str, str, set[str]]]:
     for volume in spec["volumes"]:
         sources = [volume, *volume.get("projected", {}).get("sources", [])]
         for each in sources:
-            if "secret" in each:
+            if "secret" in each and not each["secret"].get("optional"):
                 secret = each["secret"]
                 yield "Secret", secret.get("secretName") or secret["name"], keys_of(secret)
             if "configMap" in each:

@@ -73,7 +73,7 @@ def test_pre_stop_command_runs_in_the_image(server: Container) -> None:
 
 
 def test_the_load_tests_get_the_servers_code(pod: Sandbox, image: str) -> None:
-    spec = pod.chart.one("Job")["spec"]["template"]["spec"]
+    spec = pod.chart.job("loadtest")["spec"]["template"]["spec"]
     load = Sandbox(pod.chart, spec, pod.place / "load", {}, in_place=True).fill()
     run_to_end(load, spec["initContainers"][0], image)
     assert (load.place / "code/bleepstore/auth/signing.py").is_file()

@@ -16,10 +16,12 @@ import yaml
 
 from tests import ROOT
 from tests.packaging.helm.charts import CHART, Refused
-from tests.packaging.image.conftest import BUILD_TIMEOUT_S, build, docker
+from tests.packaging.image.conftest import BUILD_TIMEOUT_S, build, docker, minio_image
 from tests.packaging.kubernetes.releases import KUBECONFIG, TODAY, Release, Version
 from tests.support.components import missing_commit, require_path
 from tests.support.releases import BEFORE_BLOCKS
+
+__all__ = ["minio_image"]
 
 LOAD = os.environ.get("BLEEPSTORE_TEST_KUBERNETES_LOAD")  # without it, the cluster must have the images already
 EARLIER_COMMIT = os.environ.get("BLEEPSTORE_TEST_UPGRADE_FROM", "04733c38")
@@ -69,6 +71,14 @@ def locust(tmp_path_factory: pytest.TempPathFactory) -> str:
     )
     _provide(f"bleepstore-locust:{version}", str(tree))
     return "loadtest.image.repository=bleepstore-locust,loadtest.image.pullPolicy=Never"
+
+
+@pytest.fixture(scope="session")
+def minio(request: pytest.FixtureRequest) -> str:
+    """The image with MinIO's server and client."""
+    if LOAD:
+        _load(request.getfixturevalue("minio_image"))
+    return "bleepstore-tested-minio"
 
 
 @pytest.fixture

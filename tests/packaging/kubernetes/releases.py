@@ -7,6 +7,7 @@ import os
 import shlex
 import subprocess
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import partial
@@ -66,7 +67,9 @@ class Release:
         self.delete_pods()
 
     def delete_pods(self) -> None:
-        self.kubectl("delete", "pods", "--selector=app.kubernetes.io/instance=s3")
+        self.kubectl(
+            "delete", "pods", "--selector=app.kubernetes.io/instance=s3,app.kubernetes.io/component!=identities"
+        )
 
     def wait(self, what: str, condition: str) -> None:
         """Wait until an object exists and meets a condition of `kubectl wait`, even if it is replaced meanwhile."""
@@ -124,6 +127,34 @@ class Release:
     def client(self, *arguments: str, pod: str = "") -> str:
         """Run a function of in_pod.py in a server's container."""
         return self.exec("python", "-", *arguments, pod=pod, stdin=CLIENT.read_text())
+
+    @contextmanager
+    def undisturbed(self) -> Iterator[None]:
+        """Write through the Service during the block. No write may fail or be lost, and the server must not restart."""
+        before = self.get(f"pod/{POD}")["metadata"]["uid"]
+        with ThreadPoolExecutor(1) as pool:
+            writer = pool.submit(self.client, "write", f"http://{NAME}:9000", pod=POD)
+            try:
+                self.until("", "exec", POD, "--", "test", "-e", "/tmp/started")
+                yield
+            finally:
+                self.exec("touch", "/tmp/stop", pod=POD)
+        stored, failed = map(int, writer.result().split())
+        assert (stored > 0, failed) == (True, 0), f"{failed} writes failed, and {stored} succeeded"
+        assert self.get(f"pod/{POD}")["metadata"]["uid"] == before, "the pod was replaced"
+        self.wait_for_rollout()
+
+    def wait_for_jobs(self) -> None:
+        """Wait for the Jobs that Helm has not waited for."""
+        for job in self.get("jobs")["items"]:
+            if job["metadata"]["labels"]["app.kubernetes.io/component"] == "identities":
+                self.wait(f"job/{job['metadata']['name']}", "condition=Complete")
+
+    def working(self, *keys: str) -> set[str]:
+        """Return those access keys that the server knows. Each is KEY:SECRET, or has the secret KEY-secret-text."""
+        found = self.client("refusals", *(each if ":" in each else f"{each}:{each}-secret-text" for each in keys))
+        assert set(found.split()) <= {"none", "InvalidAccessKeyId"}, found
+        return {key for key, error in zip(keys, found.split(), strict=True) if error == "none"}
 
     def fill(self) -> list[str]:
         """Store an object and a user, and return the user's keys. The values do not have them, so cannot repair them."""

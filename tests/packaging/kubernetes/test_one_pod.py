@@ -48,7 +48,7 @@ def test_a_new_release_survives_mistakes_and_reinstallation(release: Release) ->
             release.upgrade(f"--set={change},domain=changed.example.com")
     assert release.get("configmaps,secrets") == before
 
-    release.upgrade(to=MISTYPED)
+    release.upgrade("--no-hooks", to=MISTYPED)
     release.wait(f"pod/{POD}", "jsonpath={.spec.containers[0].image}=bleepstore:mistyped")
     release.helm("rollback", "s3")
     release.assert_serves(keys)

@@ -84,6 +84,8 @@ class Order:
             return _PREPARATIONS[action]
         if section == "keys" and action != REMOVE:
             return _key_phase(self._stored(section, step.name, WHOLE), step.entry)
+        if section == "keys" and not self._space.prunes:
+            return Phase.RESTRICT  # a key that its manager has withdrawn
         if action == "versioning":
             return Phase.PROTECT if step.value in (True, "Enabled") else Phase.RELEASE
         if action == "object_lock":

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
@@ -55,8 +55,10 @@ class _Effect(NamedTuple):
     after: Any = None
 
 
-def apply(space: Workspace, state: State, *, prunes: bool = False, is_dry: bool = False) -> Result:
-    """Make the store agree with `state`. If the rehearsal finds a problem, nothing changes.
+def apply(
+    space: Workspace, state: State, *, prunes: bool = False, revoked: Collection[str] = (), is_dry: bool = False
+) -> Result:
+    """Make the store agree with `state`, and remove the keys in `revoked`. If the rehearsal fails, nothing changes.
 
     A problem that appears only afterwards, such as an outage, ends the work. The result then lists what was changed.
     """
@@ -68,6 +70,8 @@ def apply(space: Workspace, state: State, *, prunes: bool = False, is_dry: bool 
     result = Result([Change(*each, "given twice; only the last entry counts") for each in overridden(state)])
     if prunes:
         steps += _removals(space, state, result)
+    if not (prunes and "keys" in state):
+        steps += [Step(("keys",), name, REMOVE, {}) for name in revoked]
     if not steps:
         return result
     positions = {step.at: index for index, step in enumerate(paced(steps))}  # the report follows the file

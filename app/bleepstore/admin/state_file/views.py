@@ -8,6 +8,7 @@ import flask
 
 from bleepstore.admin.call import allowed, call
 from bleepstore.admin.state_file import bodies
+from bleepstore.config.state_file.schema import manager_of
 from bleepstore.core.mode import Effect
 from bleepstore.metadata import properties
 
@@ -33,7 +34,7 @@ def get_state() -> flask.Response:
 @bp.post("")
 @allowed(Effect.WRITE, "admin:GetPolicy", "admin:GetUser", "admin:ListServiceAccounts")
 def apply_state() -> flask.Response:
-    from bleepstore.admin.state_file import access, plan
+    from bleepstore.admin.state_file import access, managed_keys
 
     fields, space = bodies.offload(bodies.fields_of, call().body), _workspace()
     if fields.flag("prune"):
@@ -42,7 +43,10 @@ def apply_state() -> flask.Response:
     access.authorise_sections(call().permissions, document)
     state = bodies.offload(bodies.state_of, document)
     access.authorise(call().permissions, space, state)
-    result = plan.apply(space, state, prunes=bool(fields.flag("prune")), is_dry=bool(fields.flag("dry_run")))
+    if manager := manager_of(document):
+        access.require_root(call().permissions, "apply a state with a manager")
+    prunes, is_dry = bool(fields.flag("prune")), bool(fields.flag("dry_run"))
+    result = managed_keys.apply(space, state, manager, prunes=prunes, is_dry=is_dry)
     return _unsorted({key: [each._asdict() for each in found] for key, found in vars(result).items()})
 
 

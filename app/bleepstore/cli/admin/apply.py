@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import difflib
+import os
 import sys
 from collections.abc import Iterator
 from functools import partial
@@ -56,10 +57,11 @@ def _dump(client: AdminClient, options: Options) -> None:
 def _apply(client: AdminClient, options: Options) -> None:
     file = StateFile(options.file)
     _wait(client, min(options.wait, WAIT_MAX_S))
+    if options.wait and os.path.isfile(options.file):  # it may have changed meanwhile
+        file = StateFile(options.file)
     client.wait_up_to(WAIT_MAX_S)
-    result = client.request(
-        "POST", "state", body={"state": file.state, "prune": options.prune, "dry_run": options.dry_run}
-    )
+    state = {**file.state, "manager": file.manager} if file.manager else file.state
+    result = client.request("POST", "state", body={"state": state, "prune": options.prune, "dry_run": options.dry_run})
     rows, problems = result["changes"], result["problems"][:PROBLEMS_MAX]
     reasons = "\n".join(file.explain(each["at"], each["message"]) for each in problems)
     if problems and not rows and problems[0]["code"] == "InvalidState":

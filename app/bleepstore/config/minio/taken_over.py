@@ -52,6 +52,9 @@ def redirected(config: Config, directory: str, *, takes_over: bool, reads_data: 
         each.path: os.path.split(os.path.abspath(str(each.default))) for each in walk(config) if each.path in DATA_PATHS
     }
     moved = {setting: os.path.join(store, leaf) for setting, (parent, leaf) in paths.items() if parent == volume}
+    parent, leaf = os.path.split(spare := config.auth.spare_identity_key_file)
+    if parent == volume and not os.path.lexists(spare):  # nothing of ours goes among MinIO's files
+        moved["auth.spare_identity_key_file"] = os.path.join(store, leaf)
     return fill(config, {**moved, "minio_volume": volume})
 
 

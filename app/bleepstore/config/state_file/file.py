@@ -11,7 +11,7 @@ from bleepstore.config.kinds import ConfigError, without_value
 from bleepstore.config.sources.file_formats import read_document
 from bleepstore.config.sources.variables import Variables
 from bleepstore.config.state_file.lines import line_of
-from bleepstore.config.state_file.schema import SEED_MAX_BYTES, Entry, Invalid, Location, conformed
+from bleepstore.config.state_file.schema import SEED_MAX_BYTES, Entry, Invalid, Location, conformed, manager_of
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import check_key
 from bleepstore.util.text_files import read_secret
@@ -34,7 +34,9 @@ class StateFile:
         self.seeds: dict[str, dict[str, Path]] = {}
         self._private = {Path(path).resolve()}
         try:
-            self.state = conformed(read_document(path), Variables(os.environ).expand_text)
+            document = read_document(path)
+            self.state = conformed(document, Variables(os.environ).expand_text)
+            self.manager = manager_of(document)
             for section, entries in self.state.items():
                 for index, entry in enumerate(entries):
                     self._read_files(entry, (section, index))

@@ -65,6 +65,12 @@ def conformed(document: object, edit_text: Callable[[str], str] = str) -> State:
     return {name: entries for name, entries in sections.items() if isinstance(entries, list)}
 
 
+def manager_of(document: Any) -> str:
+    """Return the `manager` of a document that has conformed, or ""."""
+    name = (document or {}).get("manager")
+    return "" if name is None else str(_conformed(name, root()["properties"]["manager"], ("manager",), str))
+
+
 def with_escapes(value: Any, schema: Schema, key: str = "") -> Any:
     """Return a server's state with each "${" escaped that a reader would expand. Nothing is checked."""
     schema = _alternative(value, schema)
