@@ -97,7 +97,8 @@ is missing instead.
 {{- define "bleepstore.whyImageOnly" -}}
 {{- $why := include "bleepstore.missingObject" . -}}
 {{- if include "bleepstore.hasOldImage" . }}{{ $why = "the image is older than 0.37" }}{{ end -}}
-{{- $settings := toJson (pick .Values "config" "state" "extraEnv" "extraArgs") -}}
+{{- /* The files of backups and of the audit log are only written. */ -}}
+{{- $settings := toJson (list (omit .Values.config "backup" "observability") (pick .Values "state" "extraEnv" "extraArgs")) -}}
 {{- range $volume := .Values.extraVolumes -}}
 {{- range $.Values.extraVolumeMounts -}}
 {{- if and (eq .name $volume.name) (not (include "bleepstore.isPortable" $volume)) (contains .mountPath $settings) -}}
