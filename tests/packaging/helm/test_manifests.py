@@ -147,7 +147,7 @@ def test_persistence_values_reach_the_volume_claim() -> None:
 
 @pytest.mark.ci
 def test_the_network_policy_admits_the_configured_peers_and_the_releases_pods() -> None:
-    s3, metrics = rendered(4, "embedded-exposed").one("NetworkPolicy")["spec"]["ingress"]
+    s3, metrics, _ = rendered(4, "embedded-exposed").one("NetworkPolicy")["spec"]["ingress"]
     own, others = s3["from"]
     assert own["podSelector"]["matchLabels"] == {
         "app.kubernetes.io/name": "bleepstore",

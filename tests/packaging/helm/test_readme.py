@@ -42,6 +42,7 @@ def test_install_lines_render(readme: Path, major: int) -> None:
 EXAMPLES = {
     "Access from outside the cluster, with TLS": {"Ingress", "Certificate"},
     "Objects in a storage service": set(),
+    "Taking over MinIO's claim": set(),
     "A cluster": {"NetworkPolicy", "PodDisruptionBudget"},
     "Metadata in PostgreSQL": {"NetworkPolicy", "PodDisruptionBudget"},
     "A cold tier": {"NetworkPolicy", "PodDisruptionBudget"},

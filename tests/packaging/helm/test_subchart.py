@@ -111,7 +111,7 @@ def test_parent_chart_can_disable_the_subchart(parent: Path) -> None:
 def test_name_overrides_apply_to_the_workload_and_services(settings: str, name: str) -> None:
     chart = rendered(4, None, f"--set={settings}")
     assert chart.workload["metadata"]["name"] == name
-    assert {each["metadata"]["name"] for each in chart.of("Service")} == {name, f"{name}-headless"}
+    assert {each["metadata"]["name"] for each in chart.of("Service")} == {name, f"{name}-headless", f"{name}-admin"}
 
 
 @pytest.mark.parametrize("major", MAJORS)
