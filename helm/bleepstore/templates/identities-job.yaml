@@ -17,6 +17,29 @@ become ready. Argo CD runs only a hook again, and a Sync hook without waiting fo
   "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded"
   "helm.sh/hook-output-log-policy" "hook-failed" }}
 {{- if not .Chart.IsRoot }}{{ $_ := set $annotations "argocd.argoproj.io/hook" "Sync" }}{{ end }}
+{{- else }}
+{{- /*
+After a refused upgrade, this revision's Job still exists, and Helm 3 would refuse to roll back over it. A hook with the
+same name deletes it, and starts no pod.
+*/}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "bleepstore.labels" (list . "identities") | nindent 4 }}
+  {{- include "bleepstore.annotations" (list . (dict "helm.sh/hook" "pre-rollback" "helm.sh/hook-weight" "1" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded")) | nindent 2 }}
+spec:
+  completions: 0
+  template:
+    spec:
+      {{- include "bleepstore.jobPod" . | nindent 6 }}
+      containers:
+        - name: none
+          image: {{ include "bleepstore.image" . | quote }}
+          {{- include "bleepstore.jobContainer" (list . (include "bleepstore.hookResources" (list . $job) | fromJson)) | nindent 10 }}
+---
 {{- end }}
 apiVersion: batch/v1
 kind: Job
@@ -31,7 +54,9 @@ metadata:
 spec:
   # An attempt may still reach a pod that this upgrade replaces.
   backoffLimit: 6
+  {{- if $annotations }}
   ttlSecondsAfterFinished: 600
+  {{- end }}
   template:
     metadata:
       labels:

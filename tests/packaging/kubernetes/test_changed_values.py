@@ -77,6 +77,16 @@ def test_keys_follow_the_values_without_a_restart(major: int, release: Release) 
     release.assert_serves([key, secret])
 
 
+def test_helm_3_can_roll_back_a_refused_upgrade(release: Release) -> None:
+    release.helm_major = 3
+    release.upgrade("--wait", "--wait-for-jobs")
+    with release.undisturbed():
+        with pytest.raises(Refused, match=r"(?s)readwrit.*has been rolled back"):
+            release.upgrade("--atomic", users("bob", policy="readwrit"))
+        release.upgrade(users("bob"))
+        assert release.working("bob") == {"bob"}
+
+
 def test_keys_follow_renderings_without_the_cluster(release: Release) -> None:
     release.values.append("auth.secretKey=the-secret-of-root")
     release.apply(users("bob", "eve"))
