@@ -26,6 +26,7 @@ from bleepstore.bootstrap.store_factory import (
     check_tiered,
 )
 from bleepstore.cli import config_show
+from bleepstore.cli.config_upgrade import check_state
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.cli.spellings import add_endpoint_url
 from bleepstore.config import Config
@@ -100,8 +101,6 @@ def check(invocation: Invocation) -> int:
 
 def check_upgrade(invocation: Invocation) -> int:
     """Raises: ConfigError if the settings or the state file have a mistake."""
-    from bleepstore.cli.config_upgrade import check_state
-
     config, options = invocation.config, invocation.options
     if path := options.state or config.server.state_file:
         check_state(config, path, options.endpoint_url)
