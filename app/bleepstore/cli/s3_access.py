@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import atexit
+import gc
 import os
 from argparse import ArgumentParser
 from collections.abc import Mapping
@@ -56,6 +58,7 @@ def location(text: str) -> tuple[str, str]:
 
 def fetcher(invocation: Invocation, bucket: str) -> Fetch:
     """Return a function that sends GET requests for a bucket. Raises: ConfigError."""
+    atexit.register(gc.freeze)  # a final collection would only delay the exit
     options, config = invocation.options, invocation.config
     url = _url(options.endpoint_url or endpoint(config))
     cert_file = options.cert_file or ("" if options.endpoint_url else config.server.tls.cert_file)

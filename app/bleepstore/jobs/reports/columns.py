@@ -96,7 +96,7 @@ def readers(store: Store, bucket: Bucket) -> dict[str, tuple[Type, Callable[[Ver
         "Size": (Type.NUMBER, attrgetter("size_bytes")),
         "LastModifiedDate": (Type.TIME, lambda each: each.modified_ms // 1_000 * 1_000),  # as in listings
         "ETag": (Type.TEXT, attrgetter("etag")),
-        "StorageClass": (Type.TEXT, attrgetter("attributes.storage_class")),
+        "StorageClass": (Type.TEXT, attrgetter("storage_class")),
         "IsMultipartUploaded": (Type.BOOLEAN, lambda each: "-" in each.etag),
         "ReplicationStatus": (Type.TEXT, lambda each: each.attributes.replication_status or None),
         "EncryptionStatus": (

@@ -17,7 +17,6 @@ from bleepstore.domain.types import Bucket, Version
 from bleepstore.jobs.reports.columns import readers
 
 _IN_INVENTORIES: Final = {
-    "bucket": "Bucket",
     "key": "Key",
     "is_latest": "IsLatest",
     "is_delete_marker": "IsDeleteMarker",
@@ -50,13 +49,13 @@ class JsonRows:
     """Works column by column, which is several times faster than encoding a dictionary for each row."""
 
     def __init__(self, store: Store, bucket: Bucket, columns: Sequence[str]) -> None:
-        known = readers(store, bucket)
-        self._readers = {name: _OTHERS.get(name) or known[_IN_INVENTORIES[name]][1] for name in columns}
+        known, others = readers(store, bucket), _OTHERS | {"bucket": lambda _: bucket.name}
+        self._readers = {name: others.get(name) or known[_IN_INVENTORIES[name]][1] for name in columns}
         self._line = "{" + ",".join(f'"{name}":%s' for name in columns) + "}\n"
 
     def lines(self, versions: Sequence[Version]) -> list[str]:
-        """Return one line of ASCII for each version."""
-        has_markers = any(map(attrgetter("is_delete_marker"), versions))
+        """Return one line of ASCII for each version. It may be a listing's entry, if that has the columns' fields."""
+        has_markers = any(getattr(each, "is_delete_marker", False) for each in versions)
         cells = []
         for name, read in self._readers.items():
             if has_markers and name not in _OF_MARKERS:

@@ -123,6 +123,11 @@ def test_query_equals_a_listing_of_versions(site):
     sql = f"SELECT {', '.join(expected[0])} FROM 's3://{bucket}'"
     assert sorted(selected(server, sql, "--versions"), key=str) == sorted(expected, key=str)
     assert selected(server, sql) == [each for each in expected if each["is_latest"] and not each["is_delete_marker"]]
+    for parameters in ({}, {"with_versions": ""}):  # the server reads less for fewer columns
+        whole = lines_of(ask(server, bucket, "rows", **parameters).body.decode())
+        for name in find.COLUMNS:
+            alone = lines_of(ask(server, bucket, "rows", columns=name, **parameters).body.decode())
+            assert alone == [{name: each[name]} for each in whole]
 
 
 @pytest.mark.each_engine

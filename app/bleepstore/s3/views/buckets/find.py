@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final, cast
 from urllib.parse import quote, unquote
@@ -18,7 +17,7 @@ from bleepstore.domain import find
 from bleepstore.domain.errors import AccessDenied, InvalidArgument
 from bleepstore.domain.find import ROWS, TOKEN, USAGE, WITH_VERSIONS
 from bleepstore.domain.names import is_version_id
-from bleepstore.domain.types import ListQuery, Page, Upload, Version, VersionQuery
+from bleepstore.domain.types import Listed, ListQuery, Page, Upload, Version, VersionQuery
 from bleepstore.s3 import listed_metadata
 from bleepstore.s3.access.authorize import PolicyContext, may
 from bleepstore.s3.access.kms import DECRYPT, require_kms
@@ -39,7 +38,12 @@ ROWS_MAX: Final = 10_000
 PAGE_MAX_BYTES: Final = 4 << 20
 PAGE_MAX_S: Final = 1.0
 STEP_ROWS: Final = 250  # decoded on the hub in one step, which delays other requests
+LISTED_STEP_ROWS: Final = 1_000
 
+_IN_LISTINGS: Final = frozenset(
+    {"bucket", "key", "size", "last_modified_date", "e_tag", "storage_class", "is_multipart", "checksum_algorithm"}
+)
+_IN_VERSION_LISTINGS: Final = _IN_LISTINGS | {"version_id", "is_latest", "is_delete_marker"}
 _READ: Final = "s3:GetObject"
 _READ_TAGS: Final = "s3:GetObjectTagging"
 _LIST_PARTS: Final = "s3:ListMultipartUploadParts"
@@ -86,7 +90,7 @@ def list_rows(request: S3Request) -> S3Response:
     is_shown, encoder = _row_check(request, columns), json_rows.JsonRows(request.store, request.bucket, columns)
     lines: list[str] = []
     skipped, size_bytes, until_s = 0, 0, request.store.monotonic() + PAGE_MAX_S
-    for page in _steps(request, _position(request, ROWS)):
+    for page in _steps(request, _position(request, ROWS), columns):
         shown = page.entries if is_shown is None else list(filter(is_shown, runtime.paced(page.entries)))
         skipped += len(page.entries) - len(shown)
         following = Position(after=page.last, after_id=page.last_id) if page.is_truncated else None
@@ -146,19 +150,25 @@ def _row_check(request: S3Request, columns: Sequence[str]) -> Callable[[Version]
     return is_shown if needs and request.enforces_access else None
 
 
-def _steps(request: S3Request, start: Position) -> Iterator[Page[Version]]:
+def _steps(request: S3Request, start: Position, columns: Sequence[str]) -> Iterator[Page[Version]]:
+    """Yield short pages. If a listing shows all the columns, they have only its fields, which are far cheaper."""
     store, bucket, prefix = request.store, request.bucket, request.query.get("prefix") or ""
-    query = VersionQuery(bucket.name, prefix, "", start.after, start.after_id, STEP_ROWS, bucket.id)
+    lists_versions = WITH_VERSIONS in request.query
+    whole = not (_IN_VERSION_LISTINGS if lists_versions else _IN_LISTINGS).issuperset(columns)
+    limit = STEP_ROWS if whole else LISTED_STEP_ROWS
+    after, after_id = start.after, start.after_id
     while True:
-        if WITH_VERSIONS in request.query:
-            page = cast("Page[Version]", versions.list_versions(store, bucket, query, whole=True))
+        page: Page[Listed]
+        if lists_versions:
+            query = VersionQuery(bucket.name, prefix, "", after, after_id, limit=limit, bucket_id=bucket.id)
+            page = versions.list_versions(store, bucket, query, whole=whole)
         else:
-            current = ListQuery(bucket.name, prefix, after=query.after, limit=STEP_ROWS, bucket_id=bucket.id)
-            page = cast("Page[Version]", versions.list_current(store, bucket, current, whole=True))
-        yield page
+            current = ListQuery(bucket.name, prefix, after=after, limit=limit, with_owners=False, bucket_id=bucket.id)
+            page = versions.list_current(store, bucket, current, whole=whole)
+        yield cast("Page[Version]", page)
         if not page.is_truncated:
             return
-        query = replace(query, after=page.last, after_version_id=page.last_id)
+        after, after_id = page.last, page.last_id
         runtime.yield_now()
 
 
