@@ -1476,7 +1476,7 @@ paths:
         - {$ref: '#/components/parameters/Unreadable'}
         - name: columns
           in: query
-          description: The names of the wanted columns, separated by commas. The default is all of them.
+          description: The names of the wanted columns, separated by commas. The default is those that a listing shows.
           schema: {type: string}
         - name: with-versions
           in: query

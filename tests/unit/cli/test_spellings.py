@@ -59,7 +59,8 @@ def test_no_command_has_a_second_word() -> None:
 
 
 def test_no_flag_has_a_second_word() -> None:
-    assert not [(path, flag) for path, flag, _ in own_flags() if RIVAL_FLAGS.fullmatch(flag)]
+    rivals = [(path, flag) for path, flag, _ in own_flags() if RIVAL_FLAGS.fullmatch(flag)]
+    assert rivals == [("query", "--format")]  # it has four formats, and prints no single document as --json does
 
 
 def test_every_length_of_time_takes_units() -> None:

@@ -5,9 +5,12 @@ from __future__ import annotations
 import json
 from urllib.parse import quote, urlencode
 
+from bleepstore.domain.find import COLUMNS
 from tests.api.s3 import raw
 from tests.support.commands import command
 from tests.support.components import require_python
+
+ALL_COLUMNS = ",".join(COLUMNS)
 
 
 def du(server, *arguments, **environ):

@@ -16,7 +16,7 @@ import pytest
 from bleepstore.domain import find
 from bleepstore.jobs.batch.csv_rows import DEFAULT_FIELDS, RowParser
 from tests.api.s3 import raw, tars
-from tests.api.s3.find.asking import ask, du, lines_of, query, selected, start_upload
+from tests.api.s3.find.asking import ALL_COLUMNS, ask, du, lines_of, query, selected, start_upload
 from tests.api.s3.naming import fresh_name
 from tests.support.commands import command
 from tests.support.components import require
@@ -124,7 +124,7 @@ def test_query_equals_a_listing_of_versions(site):
     assert sorted(selected(server, sql, "--versions"), key=str) == sorted(expected, key=str)
     assert selected(server, sql) == [each for each in expected if each["is_latest"] and not each["is_delete_marker"]]
     for parameters in ({}, {"with_versions": ""}):  # the server reads less for fewer columns
-        whole = lines_of(ask(server, bucket, "rows", **parameters).body.decode())
+        whole = lines_of(ask(server, bucket, "rows", columns=ALL_COLUMNS, **parameters).body.decode())
         for name in find.COLUMNS:
             alone = lines_of(ask(server, bucket, "rows", columns=name, **parameters).body.decode())
             assert alone == [{name: each[name]} for each in whole]
@@ -253,6 +253,6 @@ def test_large_rows_take_several_pages_even_within_one_key(shared_server):
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
     tags = urlencode({str(number): "é" * 120 for number in range(10)})
     ids = [s3.put_object(Bucket=bucket, Key="\x01" * 1_000, Tagging=tags)["VersionId"] for _ in range(510)]
-    assert find.NEXT_HEADER in ask(server, bucket, "rows", with_versions="").headers
+    assert find.NEXT_HEADER in ask(server, bucket, "rows", columns=ALL_COLUMNS, with_versions="").headers
     rows = selected(server, f"SELECT version_id, is_latest FROM (FROM 's3://{bucket}')", "--versions")
     assert [tuple(each.values()) for each in rows] == [(each, each == ids[-1]) for each in reversed(ids)]

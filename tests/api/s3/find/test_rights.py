@@ -19,7 +19,7 @@ from bleepstore.s3.views.common import encode_token
 from tests.api.iam.conftest import Account
 from tests.api.s3 import raw
 from tests.api.s3.conftest import customer_key
-from tests.api.s3.find.asking import ask, du, lines_of, query, start_upload
+from tests.api.s3.find.asking import ALL_COLUMNS, ask, du, lines_of, query, start_upload
 from tests.api.s3.naming import fresh_name
 from tests.support.commands import command, signing_with
 
@@ -196,7 +196,7 @@ def test_an_object_with_a_customers_key_shows_no_more_than_in_a_listing(site):
     listing = raw.request(
         site.server, "GET", f"/{site.bucket}?prefix=sealed&metadata=true", keys=user.keys
     ).body.decode()
-    text = site.ask(user, "rows", prefix="sealed").body.decode()
+    text = site.ask(user, "rows", columns=ALL_COLUMNS, prefix="sealed").body.decode()
     (row,) = lines_of(text)
     assert (row["encryption_status"], row["user_metadata"]) == ("SSE-C", {"n": "seen"})
     assert (">seen<" in listing, row["e_tag"] in listing) == (True, True)

@@ -118,11 +118,16 @@ def _may_list_parts(request: S3Request, upload: Upload) -> bool:
 
 
 def _columns(request: S3Request) -> list[str]:
-    text = request.query.get("columns")
-    columns = list(dict.fromkeys(text.split(",") if text else find.COLUMNS))
+    if not (text := request.query.get("columns")):
+        return [name for name in find.COLUMNS if name in _listed_columns(request)]
+    columns = list(dict.fromkeys(text.split(",")))
     if unknown := [name for name in columns if name not in find.COLUMNS]:
         raise InvalidArgument.about("columns", unknown[0], f"The columns are {', '.join(find.COLUMNS)}.")
     return columns
+
+
+def _listed_columns(request: S3Request) -> frozenset[str]:
+    return _IN_VERSION_LISTINGS if WITH_VERSIONS in request.query else _IN_LISTINGS
 
 
 def _row_check(request: S3Request, columns: Sequence[str]) -> Callable[[Version], bool] | None:
@@ -132,7 +137,7 @@ def _row_check(request: S3Request, columns: Sequence[str]) -> Callable[[Version]
     gaps is never shown, because a query would take a withheld tag for a missing one.
     """
     skips, lists_versions = skips_unreadable(request.query), WITH_VERSIONS in request.query
-    checked = [name for name in columns if not (lists_versions and name == "version_id")]
+    checked = [name for name in columns if name not in _listed_columns(request)]
     needs = {action: name for name in checked for action in _NEEDS.get(name, ())}
     may_read = listed_metadata.reader_check(request, lists_versions=lists_versions)
 
@@ -154,7 +159,7 @@ def _steps(request: S3Request, start: Position, columns: Sequence[str]) -> Itera
     """Yield short pages. If a listing shows all the columns, they have only its fields, which are far cheaper."""
     store, bucket, prefix = request.store, request.bucket, request.query.get("prefix") or ""
     lists_versions = WITH_VERSIONS in request.query
-    whole = not (_IN_VERSION_LISTINGS if lists_versions else _IN_LISTINGS).issuperset(columns)
+    whole = not _listed_columns(request).issuperset(columns)
     limit = STEP_ROWS if whole else LISTED_STEP_ROWS
     after, after_id = start.after, start.after_id
     while True:
