@@ -178,6 +178,7 @@ def test_a_single_server_is_converted_and_grows_and_may_then_be_lost(release: Re
     replace_stateful_set, convert = blocks("From a single server to a cluster of one pod")
     release.values.append(ONE_MACHINE)
     release.upgrade("--set=podManagementPolicy=OrderedReady")
+    release.upgrade()  # as with an early chart, only the StatefulSet has that policy
     release.wait_for_rollout()
     client, first = Client(release).start(), process_of(release, POD)
     for values, advice in (("", "cluster.convert: true"), (",cluster.convert=true,replicas=3", "with replicas: 1")):
