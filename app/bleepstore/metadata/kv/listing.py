@@ -5,7 +5,9 @@ A listing reads keys in order and groups them by delimiter. It skips each common
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Iterator, Sequence
+from operator import itemgetter
 from typing import Any
 
 from bleepstore.domain.names import creation_of_upload, has_version_time
@@ -19,7 +21,7 @@ from bleepstore.domain.types import (
     Version,
     VersionQuery,
 )
-from bleepstore.metadata.features.sums import LISTED_ROWS_MAX, FolderSum, add_up
+from bleepstore.metadata.features.sums import LISTED_ROWS_MAX, FolderSum, add_up, folders_below
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.keyspace import Entry, Keyspace
@@ -65,8 +67,19 @@ class Listings(KeyValueBase):
     def sum_objects(self, query: ListQuery, depth: int) -> Page[FolderSum]:
         scope = layout.bucket_scope(self._read_bucket(query.bucket).id)
         rows, is_full = self._rows_to_sum(scope, layout.CURRENT, self._start(layout.CURRENT, query.after), query)
-        sizes = [(layout.split_text(key[1:])[0], size_in(entry.value), False) for key, entry in rows]
-        return Page(add_up(query.prefix, depth, sizes), (), is_full, sizes[-1][0] if sizes else "")
+        folder_of, values = folders_below(query.prefix, depth), [entry.value for _, entry in rows]
+        sums, begin = [], 0
+        while begin < len(rows):
+            folder = folder_of(_key_of(rows[begin][0]))
+            end, inside = begin + 1, layout.CURRENT + layout.text(folder)
+            if folder.count("/", len(query.prefix)) == depth:  # its subfolders count towards it
+                end = bisect_left(rows, layout.prefix_end(inside), end, key=itemgetter(0))
+            else:  # escaping neither adds nor removes a slash
+                while end < len(rows) and rows[end][0].startswith(inside) and rows[end][0].find(b"/", len(inside)) < 0:
+                    end += 1
+            sums.append(FolderSum(folder, end - begin, size_in(b"".join(values[begin:end]))))
+            begin = end
+        return Page(tuple(sums), (), is_full, _key_of(rows[-1][0]) if rows else "")
 
     def sum_old_versions(self, query: VersionQuery, depth: int) -> Page[FolderSum]:
         scope = layout.bucket_scope(self._read_bucket(query.bucket).id)
@@ -78,7 +91,7 @@ class Listings(KeyValueBase):
         for key, entry in rows:
             is_old, previous = key[:-8] == previous, key[:-8]
             if (marker := is_marker(entry.value)) or is_old:
-                sizes.append((layout.split_text(key[1:])[0], size_in(entry.value), marker))
+                sizes.append((_key_of(key), size_in(entry.value), marker))
         last = load_listed(rows[-1][1].value, is_current=False)
         return Page(add_up(query.prefix, depth, sizes), (), is_full, last.key, last.version_id)
 
@@ -148,6 +161,10 @@ class Listings(KeyValueBase):
     def _start(self, tag: bytes, after: str) -> bytes:
         """Return the row key at which to start a listing, so that it includes only object keys greater than `after`."""
         return layout.prefix_end(tag + layout.ended(after)) if after else tag
+
+
+def _key_of(row_key: bytes) -> str:
+    return layout.split_text(row_key[1:])[0]
 
 
 class PageReader:

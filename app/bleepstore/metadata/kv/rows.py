@@ -137,14 +137,13 @@ def load_listed(value: bytes, *, is_current: bool) -> ListedRow:
 
 
 # Inside a JSON string, a quotation mark follows a backslash. These patterns can therefore match only the fields.
-_SIZE = re.compile(rb',"n":([0-9]+)').search
+_SIZES = re.compile(rb',"n":([0-9]+)').findall
 _IS_MARKER = b',"x":true'
 
 
-def size_in(value: bytes) -> int:
-    """Return an encoded version's size, several times faster than `load_listed` would."""
-    found = _SIZE(value)
-    return int(found[1]) if found else 0
+def size_in(values: bytes) -> int:
+    """Return the size of an encoded version, or the total of several in a row. This is far faster than parsing them."""
+    return sum(map(int, _SIZES(values)))
 
 
 def is_marker(value: bytes) -> bool:
