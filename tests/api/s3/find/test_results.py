@@ -15,11 +15,13 @@ import pytest
 
 from bleepstore.domain import find
 from bleepstore.jobs.batch.csv_rows import DEFAULT_FIELDS, RowParser
+from loadtests.support import setups
 from tests.api.s3 import raw, tars
 from tests.api.s3.find.asking import ALL_COLUMNS, ask, du, lines_of, query, selected, start_upload
 from tests.api.s3.naming import fresh_name
 from tests.support.commands import command
 from tests.support.components import require
+from tests.support.servers import boto_client
 
 pytestmark = pytest.mark.full
 
@@ -256,3 +258,16 @@ def test_large_rows_take_several_pages_even_within_one_key(shared_server):
     assert find.NEXT_HEADER in ask(server, bucket, "rows", columns=ALL_COLUMNS, with_versions="").headers
     rows = selected(server, f"SELECT version_id, is_latest FROM (FROM 's3://{bucket}')", "--versions")
     assert [tuple(each.values()) for each in rows] == [(each, each == ids[-1]) for each in reversed(ids)]
+
+
+def test_du_follows_the_servers_region_and_verifies_its_certificate(start_server, tmp_path):
+    tls = setups.Setup(tls=True)
+    environ = {**setups.bleepstore_environ(tls, tmp_path), "BLEEPSTORE_SERVER_REGION": "eu-north-1"}
+    server, certificate = start_server(environ=environ, scheme=tls.scheme), setups.certificate(tmp_path)[0]
+    boto_client(
+        server.endpoint, server.access_key, server.secret_key, region="eu-north-1", verify=str(certificate)
+    ).create_bucket(Bucket="empty")
+    assert du(server, "empty")[""]["objects"] == 0  # with the server's own configuration
+    elsewhere = ("empty", f"--endpoint-url={server.endpoint}", "--server.region=us-east-1")
+    assert du(server, *elsewhere, f"--cert-file={certificate}")[""]["objects"] == 0
+    assert "CERTIFICATE_VERIFY_FAILED" in command(server, "du", *elsewhere, status=1)[1]
