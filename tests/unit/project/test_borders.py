@@ -13,7 +13,7 @@ PARTS = {
     "administration": "admin",
     "appends": "metadata.sql.append s3.views.objects.append",
     "archives": "core.archives s3.views.objects.archives",
-    "audit log": "bootstrap.audit_factory events.audit observe.audit observe.audit_file",
+    "audit log": "bootstrap.audit_factory observe.audit observe.audit_file",
     "backups": "backup metadata.engines.postgres_backup metadata.sqlite.long_reads metadata.sqlite.rqlite_format"
     " metadata.sqlite.safety_copy metadata.sqlite.snapshot",
     "backups in S3": "backup.repositories.s3",
@@ -26,6 +26,7 @@ PARTS = {
     "CORS and websites": "s3.web",
     "database servers": "metadata.engines metadata.rqlite",
     "default buckets": "core.buckets.defaults s3.xml.lifecycle",
+    "denials": "auth.authz.reasons s3.access.messages",
     "disks": "healing storage.erasure",
     "encryption": "core.encryption keys server.key_check",
     "events": "bootstrap.event_queue config.values.queue_target config.values.targets core.feed.descriptions events"
@@ -40,7 +41,8 @@ PARTS = {
     "MinIO's volume": "migration.minio.volume minio.take_over",
     "origins": "config.checks.origins core.buckets.origin_rules domain.special_buckets.origin_rules origins",
     "Parquet": "jobs.reports.parquet",
-    "policies": "core.buckets.policy domain.policy s3.access.policy_context s3.minio_bucket_policy",
+    "policies": "auth.authz.admin_actions core.buckets.policy domain.policy s3.access.policy_context"
+    " s3.minio_bucket_policy",
     "renames": "metadata.sql.rename",
     "replication": "domain.config.replication metadata.sql.replicas replication s3.replication",
     "reports": "jobs.reports s3.reports",

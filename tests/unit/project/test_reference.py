@@ -36,7 +36,10 @@ def test_every_command_is_described_with_its_flags_and_listed_in_the_index() -> 
         for action in parser._actions:
             if action.help != argparse.SUPPRESS and of_settings.isdisjoint(action.option_strings):
                 for word in action.option_strings or [action.metavar or action.dest.upper()]:
-                    assert re.search(rf"^\|[^|]* `{word}[ `][^|]*\| \S", described, re.MULTILINE), (name, word)
+                    assert re.search(rf"^\|[^|]* `{re.escape(word)}[ `][^|]*\| \S", described, re.MULTILINE), (
+                        name,
+                        word,
+                    )
 
 
 def test_every_setting_is_described_with_its_flag_and_variable() -> None:

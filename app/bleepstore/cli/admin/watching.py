@@ -35,7 +35,7 @@ def add_watching(add: Add) -> None:
         "--limit", type=_positive, metavar="N", help=f"show this many rows; default: {ROWS_DEFAULT}, or all with --json"
     )
     parser.add_argument(
-        "--every", type=_duration_ms, default=2_000, metavar="TIME", help="the pause between two views; default: 2s"
+        "--every", type=_duration_ms, default=2_000, metavar="DURATION", help="the pause between two views; default: 2s"
     )
     parser.add_argument(
         "--count", type=_positive, metavar="N", help="stop after N views; default: 1, but no limit on a terminal"
@@ -54,7 +54,7 @@ def _add_filters(parser: argparse.ArgumentParser) -> None:
         "--slower-than",
         type=_duration_ms,
         default=0,
-        metavar="TIME",
+        metavar="DURATION",
         help="show only requests that take this long, such as 500ms",
     )
     parser.add_argument("--headers", action="store_true", help="also show the request headers that hold no secrets")
