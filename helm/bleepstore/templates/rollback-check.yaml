@@ -4,8 +4,9 @@ serves from going back to a single server, or to one pod without a quorum. Witho
 */}}
 {{- $isCluster := include "bleepstore.isCluster" . }}
 {{- $mayConvert := and (eq .Values.metadata.engine "sqlite") (eq .Values.storage.backend "local") .Values.persistence.enabled (not .Values.persistence.existingClaim) }}
-{{- if and (or $isCluster $mayConvert) (eq (int .Values.replicas) 1) (include "bleepstore.seesKubernetes" .) }}
-{{- $hook := dict "helm.sh/hook" "pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $isChecked := ne (toString (.Values.upgradeCheck).enabled) "false" }}
+{{- if and $isChecked (or $isCluster $mayConvert) (eq (int .Values.replicas) 1) (include "bleepstore.seesKubernetes" .) }}
+{{- $hook := dict "helm.sh/hook" "pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" }}
 {{- $url := printf "%s://%s-%%d.%s.%s.svc:9000" (include "bleepstore.scheme" .) (include "bleepstore.fullname" .) (include "bleepstore.headless" .) .Release.Namespace }}
 apiVersion: batch/v1
 kind: Job
@@ -23,8 +24,7 @@ spec:
     metadata:
       labels:
         {{- include "bleepstore.labels" (list . "rollback-check") | nindent 8 }}
-      {{- /* A service mesh's sidecar would keep the Job from ending. */}}
-      annotations: {sidecar.istio.io/inject: "false", linkerd.io/inject: disabled}
+      {{- include "bleepstore.jobPodAnnotations" (.Values.upgradeCheck).podAnnotations | nindent 6 }}
     spec:
       {{- include "bleepstore.jobPod" . | nindent 6 }}
       {{- /* The account may carry pull secrets. */}}
@@ -66,7 +66,7 @@ spec:
             {{- include "bleepstore.clientCert" (list . "volumeMounts" 12) }}
           {{- end }}
           terminationMessagePolicy: FallbackToLogsOnError
-          {{- include "bleepstore.jobContainer" (list . .Values.tests.resources) | nindent 10 }}
+          {{- include "bleepstore.jobContainer" (list . (include "bleepstore.hookResources" (list . (default (dict) .Values.upgradeCheck)) | fromJson)) | nindent 10 }}
       {{- if .Values.tls.clientCertSecret }}
       volumes:
         {{- include "bleepstore.clientCert" (list . "volumes" 8) }}

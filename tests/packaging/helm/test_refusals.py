@@ -36,6 +36,7 @@ REASONED: list[tuple[dict[str, Any], str]] = [
     (AWS | {"autoscaling.enabled": True}, "autoscaling.enabled: autoscaling is not possible"),
     ({"replicas": 2, "metadata.engine": "redis"}, "embedded mode stores object data on one pod's volume"),
     ({"replicas": 2, "metadata.engine": "memory"}, "the metadata engine memory cannot be shared between pods"),
+    (CLUSTER | {"cluster.convert": True, "metadata.engine": "postgres"}, "converted only to the cluster's own"),
     (CLUSTER | {"replicas": 2}, "a cluster of two pods stops if either does"),
     (CLUSTER | {"autoscaling.enabled": True}, "must be removed with `bleepstore cluster leave`"),
     (CLUSTER | {"metadata.engine": "rocksdb"}, "cannot share the engine rocksdb"),

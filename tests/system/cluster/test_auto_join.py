@@ -21,11 +21,13 @@ from tests.system.cluster.operating import assert_serves, fill, healthy, status,
 
 pytestmark = pytest.mark.timeout(900)
 
+CODED = {"BLEEPSTORE_STORAGE_ERASURE_DATA": "2", "BLEEPSTORE_STORAGE_ERASURE_PARITY": "1"}
+
 
 @pytest.fixture
-def cluster(tmp_path: Path) -> Iterator[Cluster]:
+def cluster(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """A cluster of one node, which knows no peers, and two nodes that have not been started."""
-    made = Cluster(tmp_path, environ={"BLEEPSTORE_CLUSTER_AUTO_JOIN": "true"})
+    made = Cluster(tmp_path, environ={"BLEEPSTORE_CLUSTER_AUTO_JOIN": "true", **getattr(request, "param", {})})
     first = made.nodes[0]
     peers, first.peers = first.peers, [first.address]
     try:
@@ -40,6 +42,7 @@ def members(node: RunningNode) -> set[str]:
     return {each["id"] for each in status(node)["nodes"]}
 
 
+@pytest.mark.parametrize("cluster", [{}, CODED], ids=["copies", "2+1"], indirect=True)
 def test_one_node_grows_to_three_under_writes_and_may_then_be_lost(cluster: Cluster) -> None:
     first, second, third = cluster.nodes
     fill(first, "before")
