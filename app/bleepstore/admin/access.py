@@ -21,6 +21,7 @@ from bleepstore.auth.authz.identity_policies import BOUNDARY, Source
 from bleepstore.auth.authz.requirements import ACTIONS, ALSO_NEEDS, OBJECT_REQUIREMENTS, S3_ARN
 from bleepstore.core import lookup
 from bleepstore.core.mode import Effect
+from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.identities import Group, ManagedPolicy, Role, User
 from bleepstore.domain.identity_errors import NoSuchEntity, ValidationError
 from bleepstore.domain.names import check_key, shown
@@ -28,14 +29,20 @@ from bleepstore.domain.policy import spelling
 from bleepstore.domain.policy.actions import ON_BUCKETS, ON_OBJECTS
 from bleepstore.domain.policy.conditions import as_list
 from bleepstore.domain.policy.model import Policy, Statement
-from bleepstore.domain.types import Bucket, Version
+from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.s3.access.authorize import PolicyContext
+from bleepstore.s3.access.kms import DECRYPT, require_kms
 from bleepstore.s3.request import S3Request
 from bleepstore.s3.slashes import stored_key
 
 bp = flask.Blueprint("access", __name__)
 
-_S3_ACTIONS: Final = {each.lower(): each for each in spelling.S3_ACTIONS}
+_S3_ACTIONS: Final = {each.lower(): each for each in spelling.S3_ACTIONS} | {
+    # No request needs these names.
+    "s3:headbucket": "s3:ListBucket",
+    "s3:selectobjectcontent": "s3:GetObject",
+}
+_DECRYPTING: Final = ("s3:GetObject", "s3:GetObjectVersion", *ALSO_NEEDS)
 _OTHER_ACTION: Final = re.compile("(admin|iam|sts|kms):[A-Za-z0-9]+")
 _LISTINGS: Final = ("s3:ListBucket", "s3:ListBucketVersions", "s3:ListBucketMultipartUploads")
 _WITHOUT_BUCKET: Final = ("s3:CreateBucket", "s3:ListAllMyBuckets", "s3:ListenNotification")
@@ -83,7 +90,7 @@ def check_user_access(name: str) -> dict[str, Any]:
         reason = f"It is allowed by {granting[0].source}." if granting else decision.otherwise
     elif denial := next((each for each in granting + boundary if each.denies), None):
         reason = f"It is denied by {denial.source}. A denial overrides every permission."
-    elif user.boundary and not boundary:
+    elif user.boundary and not boundary and not action.startswith("kms:"):
         reason = f"The user's permissions boundary, {user.boundary}, does not allow it."
     else:
         reason = decision.otherwise
@@ -93,6 +100,10 @@ def check_user_access(name: str) -> dict[str, Any]:
 
 def _action(text: str) -> str:
     """Return an action in the spelling that requests use. Raises: ValidationError."""
+    if text.lower() == "s3:renameobject":
+        raise ValidationError(
+            "action: a rename needs s3:GetObject and s3:DeleteObject, and s3:PutObject on the new key"
+        )
     if action := _S3_ACTIONS.get(text.lower()) or (_OTHER_ACTION.fullmatch(text) and text):
         return action
     problem = spelling.ACTIONS.warning(shown(text)) or "expected one action of s3:, admin:, iam:, sts: or kms:"
@@ -124,7 +135,13 @@ def _on_bucket(request: S3Request, action: str, query: Fields) -> _Decision:
         text = bucket.documents[access.POLICY_DOCUMENT] if is_readable else ""
         found = () if access.is_above_policy(principal, action, bucket) else applying("", policy)
         quotes = tuple(_quote("the bucket's policy", each, text) for each in found)
-    if is_allowed := access.permits(principal, action, bucket, version, key, context):
+    is_allowed = access.permits(principal, action, bucket, version, key, context)
+    if is_allowed and bucket and version and action in _DECRYPTING:
+        try:
+            require_kms(replace(request, looked_up=Lookup(bucket, None)), version, DECRYPT)
+        except AccessDenied:
+            return _Decision(False, lambda _: (), (), f"A policy denies {DECRYPT} on the object's master key.")
+    if is_allowed:
         otherwise = "An ACL grants it."
         if bucket is None or access.owns(principal, bucket):
             otherwise = "The user needs no permission for it." if bucket is None else "The user owns the bucket."

@@ -43,6 +43,7 @@ from bleepstore.domain.errors import InternalError, MethodNotAllowed, S3Error
 from bleepstore.domain.names import new_request_id
 from bleepstore.domain.principals import ANONYMOUS
 from bleepstore.observe.health import SERVICE_HEADERS
+from bleepstore.s3.error_responses import record_signer
 from bleepstore.s3.outcome import Outcome, tell_watchers
 from bleepstore.s3.routing.service_paths import ADMIN_METHODS, path_of
 from bleepstore.s3.wsgi_adapter import incoming_of
@@ -130,6 +131,7 @@ def _error_response(error: Exception) -> flask.Response:
     if not isinstance(error, S3Error):
         _log.error("request.failed", exc_info=error, extra={"request_id": outcome.request_id})
         error = InternalError()
+    record_signer(error, outcome, call().store)
     failures = call().server.failures
     if failures is not None:
         error = failures.judge(error, outcome.remote_address)

@@ -59,7 +59,7 @@ def _read_backwards(path: str, paging: Paging, text: str) -> dict[str, Any]:
         if len(entries) == paging.limit:
             break
         end -= len(line)
-        if line.startswith(b"{") and wanted in line.lower():
+        if line.startswith(b"{") and wanted in line.replace(b'", "key": "', b"/").lower():  # as in bucket/key
             with suppress(ValueError):  # a full disk has cut the line short
                 entries.append(json.loads(line))
     if end:

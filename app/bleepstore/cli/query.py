@@ -66,6 +66,8 @@ def run(invocation: Invocation) -> int:
             raise Rejected(
                 f"{error.message} Name fewer columns, or leave these objects out with --skip-denied."
             ) from None
+        if "*" in prefix and not file.tell():
+            notify(f"{printable(table)}: a table's name has a literal prefix; for a pattern, add WHERE key GLOB '…'")
         if skipped:
             notify(f"{printable(table)}: left out {skipped:,} that you may not read")
 

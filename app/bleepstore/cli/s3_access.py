@@ -83,7 +83,8 @@ def fetcher(invocation: Invocation, bucket: str) -> Fetch:
         try:
             return retry(lambda: once(query), Unavailable, PAUSES_S, only_if=lambda error: error.__cause__ is None)
         except (Rejected, Unavailable) as error:
-            raise Rejected(f"{url}/{bucket}: {error.message}") from None
+            hint = "; is this the address of the S3 API?" if error.message.strip().isdigit() else ""
+            raise Rejected(f"{url}/{bucket}: {error.message.strip()}{hint}") from None
 
     return fetch
 

@@ -73,18 +73,18 @@ def issue(call: Call, spec: SessionSpec, by: str = "") -> str:
     credentials = sessions.issue(call.identities.key, session, metadata=call.identities.metadata)
     if spec.role is not None:
         last_use.note(call.request.store, role_subject(spec.role.name, spec.role.id), "sts")
-    _log.info(
-        "session.issued",
-        extra={
-            "action": call.parameters["Action"],
-            "target": f"role/{session.role}/{spec.name}" if spec.role else f"user/{spec.name or spec.user}",
-            "principal": by or call.by.name,
-            "access_key": call.by.access_key,
-            "session_access_key": credentials.access_key,
-            "remote_address": call.by.remote_address,
-            "request_id": call.by.request_id,
-        },
-    )
+    fields = {
+        "action": call.parameters["Action"],
+        "target": f"role/{session.role}/{spec.name}" if spec.role else f"user/{spec.name or spec.user}",
+        "principal": by or call.by.name,
+        "access_key": call.by.access_key,
+        "session_access_key": credentials.access_key,
+        "remote_address": call.by.remote_address,
+        "request_id": call.by.request_id,
+    }
+    _log.info("session.issued", extra=fields)
+    if (audit := call.request.store.audit) is not None:
+        audit.event(event="session.issued", **fields)
     return (
         f"<Credentials>{element('AccessKeyId', credentials.access_key)}"
         f"{element('SecretAccessKey', credentials.secret_key)}"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 
@@ -10,6 +11,7 @@ from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config import names as documents
 from bleepstore.domain.errors import (
+    Denial,
     InvalidAccessKeyId,
     InvalidRequest,
     MethodNotAllowed,
@@ -20,6 +22,7 @@ from bleepstore.domain.errors import (
     S3Error,
     SignatureDoesNotMatch,
 )
+from bleepstore.domain.identity_errors import SessionEnded
 from bleepstore.domain.names import ERROR_HEADER, HOST_ID
 from bleepstore.domain.principals import Principal
 from bleepstore.s3 import request_filters, xml
@@ -60,7 +63,7 @@ class ErrorResponder:
 
         The response uses the error format of `api`, or S3's format if `api` is None.
         """
-        record_signer(error, outcome)
+        record_signer(error, outcome, self._store)
         if self._failures is not None:
             error = self._failures.judge(error, outcome.remote_address)
         error = unless_unknown(error, self._store)
@@ -127,14 +130,25 @@ def render_error(error: S3Error, incoming: Incoming, request_id: str, region: st
     return S3Response(error.status, [*headers, ("Content-Type", "application/xml")], document)
 
 
-def record_signer(error: S3Error, outcome: Outcome) -> None:
-    """If a request was rejected for a wrong signature, record its access key ID in `outcome` for the logs.
+def record_signer(error: S3Error, outcome: Outcome, store: Store) -> None:
+    """If a request was rejected for a wrong signature or a key that no longer works, record the key's ID for the logs.
 
     Only IDs that the server knows are recorded. An unknown ID could be a secret key that a user sent as the ID by
     mistake.
     """
-    if isinstance(error, SignatureDoesNotMatch) and outcome.principal.is_anonymous:
-        outcome.principal = Principal("", access_key=error.fields.get("AWSAccessKeyId", ""))
+    access_key = error.fields.get("AWSAccessKeyId", "")
+    if not access_key or not outcome.principal.is_anonymous:
+        return
+    why = ""
+    if isinstance(error, SessionEnded):
+        why = "the session has ended"
+    elif isinstance(error, InvalidAccessKeyId):
+        with suppress(S3Error):
+            why = store.identities().why_refused(access_key)
+    if why:
+        outcome.denial = Denial("", "", why)
+    if why or isinstance(error, SignatureDoesNotMatch):
+        outcome.principal = Principal("", access_key=access_key)
 
 
 def add_context(error: S3Error, headers: Headers, outcome: Outcome) -> None:

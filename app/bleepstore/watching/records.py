@@ -45,7 +45,7 @@ def is_wanted(question: Question, outcome: Outcome, seconds: float) -> bool:
     return (
         seconds * 1000 >= question.min_ms
         and question.bucket in ("", outcome.bucket)
-        and question.operation in ("", outcome.operation)
+        and question.operation.lower() in ("", outcome.operation.lower())
         and question.user in ("", principal.name, principal.name.partition("/")[0], principal.access_key)
         and (has_failed or not (question.errors or outcome.operation in _POLLS))
     )

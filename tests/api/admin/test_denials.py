@@ -144,6 +144,7 @@ def test_message_does_not_depend_on_whether_the_key_exists(administered, s3, nam
             lambda key: app.get_object_attributes(Bucket=name, Key=key, ObjectAttributes=["ETag"]),
             lambda key: app.copy_object(Bucket=name, Key="new", CopySource=f"{name}/{key}"),
             lambda key: app.rename_object(Bucket=name, Key="new", RenameSource=key),
+            *([lambda key: app.put_object(Bucket=name, Key=key, Body=b"x", WriteOffsetBytes=7)] * (suffix != "tagged")),
         ):
             messages = {refused(call, key=key)[0].replace(key, "KEY") for key in ("key-1", "key-2", "key-3")}
             assert len(messages) == 1, messages
@@ -178,3 +179,53 @@ def test_denials_of_the_other_apis_are_explained(admin, administered, name, user
         refused(client(administered, "sts", keys).assume_role, RoleArn=role, RoleSessionName="s1")[1]["reason"]
         == reason
     )
+
+
+def test_key_that_xml_cannot_hold_is_escaped(administered, s3, name, user, refused):
+    app = client_of(administered, user(allow("s3:PutObject")))
+    assert f"{name}/x%1By" in refused(app.get_object, Bucket=name, Key="x\x1by")[0]
+
+
+def test_disabled_key_is_named_but_an_unknown_one_is_not(admin, administered, name, user, logged):
+    keys = user(allow("s3:*"))
+    client(administered, "iam").update_access_key(UserName=name, AccessKeyId=keys.access_key, Status="Inactive")
+    for each in (keys._replace(access_key=f"{name}-mistyped"), keys):
+        with pytest.raises(ClientError, match="InvalidAccessKeyId") as caught:
+            client_of(administered, each).list_buckets()
+    for request_id in (
+        caught.value.response["ResponseMetadata"]["RequestId"],
+        admin.ask("GET", "/admin/users", keys=keys).body["request_id"],
+    ):
+        (record,) = logged(request_id)
+        assert (record["access_key"], record["reason"]) == (keys.access_key, "the access key is disabled")
+    assert "mistyped" not in (administered.data_dir.parent / "audit.log").read_text()
+
+
+@pytest.mark.full
+def test_denied_master_key_does_not_reveal_its_object(start_server):
+    server = start_server(environ={"BLEEPSTORE_ENCRYPTION_KEYS": "main:AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="})
+    root, iam = server.client(), client(server, "iam")
+    root.create_bucket(Bucket="secrets")
+    root.put_object(Bucket="secrets", Key="key-1", ServerSideEncryption="aws:kms")
+    iam.create_user(UserName="ann")
+    iam.put_user_policy(UserName="ann", PolicyName="p", PolicyDocument=policy(allow("s3:*Object*"), deny("kms:*")))
+    made = iam.create_access_key(UserName="ann")["AccessKey"]
+    app = boto_client(server.endpoint, made["AccessKeyId"], made["SecretAccessKey"])
+
+    def message(call, key):
+        with pytest.raises(ClientError, match="AccessDenied") as caught:
+            call(key)
+        return caught.value.response["Error"]["Message"].replace(key, "KEY")
+
+    for call in (
+        lambda key: app.get_object(Bucket="secrets", Key=key),
+        lambda key: app.get_object_attributes(Bucket="secrets", Key=key, ObjectAttributes=["ETag"]),
+        lambda key: app.copy_object(Bucket="secrets", Key="new", CopySource=f"secrets/{key}"),
+        lambda key: app.rename_object(Bucket="secrets", Key="new", RenameSource=key),
+    ):
+        assert message(call, "key-1") == message(call, "key-2")
+    with pytest.raises(urllib.error.HTTPError) as caught:
+        urllib.request.urlopen(app.generate_presigned_url("get_object", {"Bucket": "secrets", "Key": "key-1"}))
+    with caught.value as response:
+        assert b"<Message>Access Denied</Message>" in response.read()
+    assert eventually(lambda: "action=kms:Decrypt" in server.log())

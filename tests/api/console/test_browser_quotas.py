@@ -28,7 +28,7 @@ def test_file_above_a_quota_is_refused_before_it_is_sent(site, new_tab, large, w
     tab = new_tab(site.url).log_in(keys, at(bucket, prefix="team/"))
     tab.page.on("request", lambda request: methods.append(request.method))
     tab.upload(large)
-    tab.see(f"The quota of the {whose} would be exceeded. Delete something")
+    tab.see(f"The quota of the {whose} would be exceeded. Old versions and unfinished uploads count too. Delete")
     assert ("PUT" in methods, "Uploads" in site.s3.list_multipart_uploads(Bucket=bucket)) == (False, False)
     site.admin.ask("PUT", quota, {"max_bytes": 17 * MIB})
     tab.press("Retry")

@@ -22,6 +22,7 @@ from bleepstore.core.objects.read import Chunks
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.domain.names import shown
+from bleepstore.observe.terminal import printable
 from bleepstore.s3.access.long_requests import Caller
 from bleepstore.s3.parsing.body import RequestPayload
 from bleepstore.s3.request import S3Request, S3Response
@@ -97,7 +98,7 @@ def _lines(entries: list[dict[str, Any]]) -> bytes:
 
 def _entry(record: Record) -> dict[str, Any]:
     """The caller and the error code have no fields, so they become headers, which mc shows and can filter by."""
-    duration_ns, path, started = round(record["duration_ms"] * 1e6), record["path"], record["started"]
+    duration_ns, path, started = round(record["duration_ms"] * 1e6), printable(record["path"]), record["started"]
     sent = record["headers"] | {"x-bleepstore-user": record["user"], "x-bleepstore-access-key": record["access_key"]}
     answered = {
         "x-amz-request-id": record["request_id"],

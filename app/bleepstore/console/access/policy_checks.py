@@ -29,13 +29,19 @@ ADMIN_ACTIONS: Final = tuple(
         "GetGroup", "GetPolicy", "GetUser", "ImportBucketMetadata", "InventoryControl", "ListGroups",
         "ListServiceAccounts", "ListTemporaryAccounts", "ListUserPolicies", "ListUsers", "Prometheus", "ReadAuditLog",
         "ReadEvents", "RemoveServiceAccount", "RemoveUserFromGroup", "ResendEvents", "RewindBucket", "ServerInfo",
-        "ServiceRestart", "ServiceStop", "SetBucketOrigin", "SetBucketQuota", "SetBucketTarget", "StorageInfo",
-        "ThawBucket", "UpdatePolicyAssociation", "UpdateServiceAccount",
+        "ServerTrace", "ServiceRestart", "ServiceStop", "SetBucketOrigin", "SetBucketQuota", "SetBucketTarget",
+        "StorageInfo", "ThawBucket", "UpdatePolicyAssociation", "UpdateServiceAccount",
     )
 )  # fmt: skip
 
-_KNOWN: Final = (*spelling.S3_ACTIONS, *ADMIN_ACTIONS, "iam:PassRole", *(f"iam:{name}" for name in iam.ACTIONS))
-CHECKED_ACTIONS: Final = (*_KNOWN, "sts:AssumeRole", "sts:GetFederationToken", "kms:Decrypt", "kms:GenerateDataKey")
+_KNOWN: Final = (
+    *spelling.S3_ACTIONS, *ADMIN_ACTIONS, "iam:PassRole",
+    *(f"iam:{name}" for name, action in iam.ACTIONS.items() if action.service == "iam"),
+)  # fmt: skip
+CHECKED_ACTIONS: Final = (
+    *(each for each in _KNOWN if each not in ("s3:HeadBucket", "s3:RenameObject", "s3:SelectObjectContent")),
+    "sts:AssumeRole", "sts:GetFederationToken", "kms:Decrypt", "kms:GenerateDataKey",
+)  # fmt: skip
 _ACTIONS: Final = spelling.Vocabulary("action", _KNOWN, ("s3:", "admin:", "iam:"))
 _PLACEHOLDER: Final = re.compile(r"\$\{[^${}]*\}|[*?]")
 # What the messages of AWS leave open, by their beginning.

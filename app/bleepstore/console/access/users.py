@@ -6,6 +6,7 @@ from typing import Any, Final
 
 import flask
 
+from bleepstore.auth.authz.requirements import S3_ARN
 from bleepstore.console import forms
 from bleepstore.console.access.choices import names_of, page_of
 from bleepstore.console.access.policy_checks import CHECKED_ACTIONS
@@ -74,7 +75,7 @@ def _decision() -> Any:
     user, action = forms.required("user"), forms.text("action")
     if action and action not in ON_BUCKETS and action not in ON_OBJECTS:
         return admin("GET", "users", user, "access", query={"resource": forms.text("path"), "action": action})
-    bucket, _, key = forms.exact("path").removeprefix("s3://").lstrip("/").partition("/")
+    bucket, _, key = forms.exact("path").removeprefix("s3://").removeprefix(S3_ARN).lstrip("/").partition("/")
     if not bucket.strip():
         raise Failure("Path must begin with the name of a bucket.")
     if not key and action not in ON_BUCKETS:

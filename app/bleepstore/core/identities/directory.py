@@ -90,7 +90,7 @@ class Identities(Records):
         self.turns = Turns()
         self._generation = -1
         self._known: SizedCache[tuple[str, str], tuple[Credential, float]] = SizedCache(CACHED_MAX_BYTES)
-        self._refused: set[str] = set()
+        self._refused: dict[str, str | None] = {}  # with the result of `why_refused`, once it was asked
 
     def over(self, copy: MetadataStore, log: IdentityLog) -> Identities:
         """Return the identities of a copy of the metadata."""
@@ -131,6 +131,19 @@ class Identities(Records):
             return None
         credential, until_s = found
         return credential if now_s < until_s else None
+
+    def why_refused(self, access_key: str) -> str:
+        """Return why `credential` has rejected a stored key, for the logs. Return "" if there is no such key."""
+        if self._cached(access_key, "") is not None:
+            return "the access key has expired"
+        why = self._refused.get(access_key, "")
+        if why is None:
+            key, why = self.find(AccessKey, access_key), ""
+            if key is not None:
+                why = "the access key's user is disabled" if key.is_enabled else "the access key is disabled"
+            if access_key in self._refused:
+                self._refused[access_key] = why
+        return why
 
     def _read(self, access_key: str) -> tuple[Credential, float] | None:
         key = self.find(AccessKey, access_key)
@@ -216,7 +229,7 @@ class Identities(Records):
     def _cached(self, access_key: str, token: str) -> tuple[Credential, float] | None:
         generation = self.metadata.identities_generation()
         if generation != self._generation:
-            self._known, self._refused = SizedCache(CACHED_MAX_BYTES), set()
+            self._known, self._refused = SizedCache(CACHED_MAX_BYTES), {}
             self._generation = generation
         return self._known.get((access_key, token))
 
@@ -232,9 +245,9 @@ class Identities(Records):
             return
         if found is None:
             if len(self._refused) >= REFUSED_MAX:
-                self._refused.pop()
+                self._refused.popitem()
             if len(access_key) <= REFUSED_MAX_CHARS:
-                self._refused.add(access_key)
+                self._refused[access_key] = None
             return
         size_bytes = CREDENTIAL_BYTES + 4 * len(token)  # the token, and the values that are decoded from it
         if isinstance(member := found[0].principal.member, IamIdentity):

@@ -5,7 +5,8 @@ Only an object whose bytes are still in the bucket's origin is fetched first (I1
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 
 from bleepstore.core import object_log
 from bleepstore.core.buckets import object_lock, origin_rules
@@ -13,7 +14,7 @@ from bleepstore.core.feed.describe import marker_state, op_id, replication_state
 from bleepstore.core.lifecycle.transitions import schedule_restore_rechecks
 from bleepstore.core.store import Store
 from bleepstore.domain import object_records
-from bleepstore.domain.errors import ConditionalRequestConflict
+from bleepstore.domain.errors import ConditionalRequestConflict, S3Error
 from bleepstore.domain.names import new_version_id
 from bleepstore.domain.object_lock import lock_for_new_object
 from bleepstore.domain.object_records import ObjectRecord
@@ -52,7 +53,9 @@ def rename_object(
     schedule_restore_rechecks(store, bucket, [(seen, key)] if seen else [])
     size_bytes, etag = (None, "") if seen is None else (seen.size_bytes, seen.etag)
     operation = op_id(store, bucket, source, key, subject="current", size_bytes=size_bytes, etag=etag)
-    return store.metadata.rename([rename], operation)[0]
+    published = store.metadata.rename([rename], operation)[0]
+    object_log.audit(store, object_records.DELETE, "RenameObject", bucket.name, _deleted(store, bucket, [seen]))
+    return published
 
 
 def rename_objects(
@@ -73,8 +76,18 @@ def rename_objects(
     results = store.metadata.rename(renames, op_id(store, bucket, *keys, subject="current", operation="RenameObject"))
     written = (ObjectRecord.of_write(key, old.size_bytes, new) for (old, key), new in zip(pairs, results, strict=True))
     object_log.audit(store, object_records.WRITE, "RenameObject", bucket.name, written, "command")
-    deleted = (ObjectRecord(old.key, size_bytes=old.size_bytes) for old, _ in pairs)
+    deleted = _deleted(store, bucket, (old for old, _ in pairs))
     object_log.audit(store, object_records.DELETE, "RenameObject", bucket.name, deleted, "command")
+
+
+def _deleted(store: Store, bucket: Bucket, sources: Iterable[Version | None]) -> Iterator[ObjectRecord]:
+    """Yield a record for each old key. The commit does not return its delete marker, which is therefore looked up."""
+    for source in filter(None, sources):
+        marker_id = None
+        with suppress(S3Error):  # the rename has succeeded
+            current = store.metadata.look_up(bucket.name, source.key).version if bucket.versioning else None
+            marker_id = current.version_id if current and current.is_delete_marker else None
+        yield ObjectRecord(source.key, size_bytes=source.size_bytes, marker_id=marker_id)
 
 
 def _rename(store: Store, bucket: Bucket, source: str, key: str, owner_id: str, seen: Version | None) -> Rename:

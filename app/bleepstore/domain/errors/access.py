@@ -104,11 +104,11 @@ class QuotaExceeded(S3Error, status=403):
     S3 has no quotas, so this error uses Ceph's error code and HTTP status. Clients do not retry it.
     """
 
-    default = "The quota of the bucket would be exceeded."
+    default = "The quota of the bucket would be exceeded. Old versions and unfinished uploads count too."
 
 
 class UserQuotaExceeded(QuotaExceeded):
-    default = "The quota of the user would be exceeded."
+    default = "The quota of the user would be exceeded. Old versions and unfinished uploads count too."
 
 
 class RequestTimeTooSkewed(S3Error, status=403):

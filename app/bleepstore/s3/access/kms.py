@@ -10,10 +10,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, cast
 
 from bleepstore.auth.authz import reasons, resource as access
+from bleepstore.core import lookup
 from bleepstore.domain.encryption import SSE_KMS, Encryption, context_pairs
+from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import ACCOUNT_ID, VAULT_MOUNT
-from bleepstore.domain.types import Upload, Version
-from bleepstore.s3.access.authorize import PolicyContext
+from bleepstore.domain.types import Lookup, Upload, Version
+from bleepstore.s3.access import messages
+from bleepstore.s3.access.authorize import PolicyContext, denied
+from bleepstore.s3.access.sources import source_denied
+from bleepstore.s3.parsing import copy_source
 from bleepstore.s3.request import S3Request
 
 if TYPE_CHECKING:
@@ -27,7 +32,23 @@ GENERATE: Final = "kms:GenerateDataKey"
 def require_kms(request: S3Request, stored: Version | Upload, *actions: str) -> None:
     """Raise AccessDenied if a policy denies any of `actions` on the master key of a stored object or upload."""
     for action in actions:
-        _require(request, action, stored.encryption, stored.bucket, stored.key)
+        try:
+            _require(request, action, stored.encryption, stored.bucket, stored.key)
+        except AccessDenied as error:
+            raise error.saying(_unless_hidden(request, stored, error.message)) from None
+
+
+def _unless_hidden(request: S3Request, stored: Version | Upload, message: str) -> str:
+    """Give a caller who may not know whether the object exists the message for a missing one."""
+    if not isinstance(stored, Version):
+        return message
+    bucket = lookup.bucket(request.store, stored.bucket)
+    if access.may_list(request.principal, bucket, stored.key, PolicyContext(request)):
+        return message if messages.is_insider(request, bucket) else AccessDenied.default
+    if request.version is not None and (stored.bucket, stored.key) == (request.target.bucket, request.target.key):
+        return denied(request, request.rule.action_for(request.query), stored.key).message
+    version_id = copy_source.read(request.headers).version_id if request.rule.copies else None
+    return source_denied(request, "s3:GetObject", Lookup(bucket, None), stored.key, version_id).message
 
 
 def require_kms_for_new(request: S3Request, described: Encryption | None, key: str) -> None:
@@ -49,7 +70,8 @@ def _require(request: S3Request, action: str, described: Encryption | None, buck
     arn = _key_arn(described.key_id, region)
     values = _values(request, region, context_pairs(described.context), f"arn:aws:s3:::{bucket}/{key}")
     if own_policies.deny(principal, action, arn, values, PolicyContext(request).late_keys()):
-        message = f"A policy of the caller explicitly denies {action} on {arn}."
+        is_told = messages.is_insider(request, request.bucket)
+        message = f"A policy of the caller explicitly denies {action} on {arn}." if is_told else None
         raise reasons.error_for(message, reasons.of_other(principal, action, arn, values), arn)
 
 

@@ -75,7 +75,7 @@ def require_source(request: S3Request, found: Lookup, key: str, version_id: str 
             request.principal, found.bucket, key, PolicyContext(request)
         ):
             require_indexed_for_reader(request, "s3:GetObject", found.bucket, key)
-            raise _source_denied(request, "s3:GetObject", found, key, version_id)
+            raise source_denied(request, "s3:GetObject", found, key, version_id)
         lookup.require_indexed(found.bucket)
         if version is None or version_id is None:
             raise (NoSuchKey if version_id is None else NoSuchVersion)(Key=key)
@@ -83,7 +83,7 @@ def require_source(request: S3Request, found: Lookup, key: str, version_id: str 
             "The source of a copy request may not specifically refer to a delete marker by version id."
         )
     if request.enforces_access and not _may_read(request, "s3:GetObject", found.bucket, version, version_id):
-        raise _source_denied(request, "s3:GetObject", found, key, version_id)
+        raise source_denied(request, "s3:GetObject", found, key, version_id)
     return version
 
 
@@ -98,7 +98,7 @@ def require_tags_of_source(request: S3Request, bucket: Bucket, source: Version) 
     if source.tags:
         version_id = copy_source.read(request.headers).version_id
         if not _may_read(request, "s3:GetObjectTagging", bucket, source, version_id):
-            raise _source_denied(request, "s3:GetObjectTagging", Lookup(bucket, source), source.key, version_id)
+            raise source_denied(request, "s3:GetObjectTagging", Lookup(bucket, source), source.key, version_id)
     reauthorise(request)
 
 
@@ -111,7 +111,7 @@ def _may_read(request: S3Request, action: str, bucket: Bucket, source: Version, 
     return access.permits(request.principal, action, bucket, source, source.key, context)
 
 
-def _source_denied(request: S3Request, action: str, found: Lookup, key: str, version_id: str | None) -> AccessDenied:
+def source_denied(request: S3Request, action: str, found: Lookup, key: str, version_id: str | None) -> AccessDenied:
     action, context = _on_source(request, action, version_id)
     return messages.denied(request, action, found.bucket, key, found.version, context)
 

@@ -7,10 +7,12 @@ import tarfile
 
 import pytest
 
+from tests.api.admin.api import Admin, Keys
 from tests.api.history.scene import moment
 from tests.api.s3 import raw
 from tests.support.audit_log import audit_records
 from tests.support.bucket_jobs import BucketJobs
+from tests.support.jobs import client
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 from tests.support.waiting import wait_until
@@ -91,7 +93,24 @@ def test_sources_of_copies_and_renames_are_named(s3, versioned, records):
     s3.rename_object(Bucket=versioned, Key="c", RenameSource="b")
     shown = "operation key version_id size"
     assert records(1, shown, bucket=versioned, event="object.read") == [("CopyObject", "a", version, 3)]
-    assert records(1, shown, bucket=versioned, event="object.delete") == [("RenameObject", "b", None, 3)]
+    (marker,) = s3.list_object_versions(Bucket=versioned)["DeleteMarkers"]
+    assert records(1, shown, bucket=versioned, delete_marker="created") == [
+        ("RenameObject", "b", marker["VersionId"], 3)
+    ]
+
+
+def test_session_is_tied_to_its_caller(server, records):
+    key = client(server, "sts").get_session_token()["Credentials"]["AccessKeyId"]
+    assert records(1, "event principal", session_access_key=key) == [("session.issued", "root")]
+
+
+def test_search_finds_a_path(server, s3, bucket, records):
+    s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": "gone"}]})
+    records(1, "key", bucket=bucket, key="gone")
+    answer = Admin(int(server.environ["BLEEPSTORE_SERVER_ADMIN_BIND"].rpartition(":")[2]), "").ask(
+        "GET", f"/admin/audit?text={bucket}%2Fgone", keys=Keys(server.access_key, server.secret_key)
+    )
+    assert [each["event"] for each in answer.body["entries"]] == ["object.delete"]
 
 
 def test_files_of_archives_are_named(server, s3, bucket, records):

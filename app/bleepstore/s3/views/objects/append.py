@@ -47,13 +47,11 @@ def append_object(request: S3Request) -> S3Response:
     offset = _offset(request)
     condition = write_condition(request)
     version = lookup.version(request.store, request.bucket.name, request.key, None, with_bytes=True).version
-    if version is None or version.is_delete_marker:
-        if offset:
-            raise InvalidWriteOffset
+    if not offset and (version is None or version.is_delete_marker):
         return _create(request, condition)
-    # Success or failure reveals the object's size, so the caller must be allowed to know it.
+    # Success or failure reveals the object's size, or that there is none, so the caller must be allowed to know it.
     require_compare(request, request.key)
-    if offset != version.size_bytes:
+    if version is None or version.is_delete_marker or offset != version.size_bytes:
         raise InvalidWriteOffset
     if condition is not None and not condition.holds_for(version):
         raise PreconditionFailed

@@ -20,10 +20,9 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.names import check_key
-from bleepstore.domain.object_records import DELETE, ObjectRecord
 from bleepstore.domain.renames import Token
 from bleepstore.domain.types import Condition, Published, Version
-from bleepstore.s3 import object_log, slashes
+from bleepstore.s3 import slashes
 from bleepstore.s3.access import annotations as annotating, stored_headers
 from bleepstore.s3.access.authorize import PolicyContext, authorise, denied, may, policies_apply, require
 from bleepstore.s3.access.conditional import require_comparable
@@ -59,8 +58,6 @@ def rename_object(request: S3Request) -> S3Response:
             published = _rename(request, source, version, source_condition, target_condition, token)
         except ConditionalRequestConflict:
             continue  # the source was replaced, so check permissions again for the new object
-        if version is not None:
-            object_log.record(request, request.bucket, DELETE, [ObjectRecord(source, size_bytes=version.size_bytes)])
         return S3Response(200, version_id_header(published))
     raise ConditionalRequestConflict
 
