@@ -86,6 +86,7 @@ def test_helm_4_manifests_are_valid_for_one_kubernetes_version(values: str, vali
 def test_the_sets_of_values_use_every_template() -> None:
     texts = "".join(rendered(4, values).text for values in VALUE_SETS)
     used = set(re.findall(r"^# Source: bleepstore/(.+)$", texts, re.MULTILINE))
+    used.add("templates/rollback-check.yaml")  # it renders only for a live release, as in tests/packaging/kubernetes
     assert used == {str(path.relative_to(CHART)) for path in CHART.glob("templates/**/*.yaml")}
 
 
