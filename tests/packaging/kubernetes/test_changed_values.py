@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
-from dataclasses import replace
 
 import pytest
 
 from tests.packaging.helm.charts import MAJORS, Refused
-from tests.packaging.kubernetes.releases import POD, Release, Version
+from tests.packaging.kubernetes.releases import NAME, POD, Release, Version
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.image
 
@@ -129,8 +129,20 @@ def test_a_store_without_a_volume_keeps_its_objects_and_gets_its_users_back(rele
     assert release.working("bob", "eve") == {"eve"}
 
 
+def test_a_cluster_is_checked_and_gets_its_keys_without_a_restart(release: Release) -> None:
+    release.values.append("mode=cluster,replicas=3,cluster.antiAffinity=none")
+    release.upgrade(users("bob"))
+    release.wait_for_rollout()
+    before = release.get(f"statefulset/{NAME}")["spec"]
+    with pytest.raises(Refused, match="readwrit"):
+        release.upgrade(users("eve", policy="readwrit"))
+    release.upgrade(users("eve"))
+    wait_until(lambda: release.working("bob", "eve") == {"eve"}, "this node to see what the Job has changed")
+    assert release.get(f"statefulset/{NAME}")["spec"] == before
+
+
 def test_without_the_job_a_restart_revokes_the_last_key(release: Release) -> None:
-    release = replace(release, values=["identitiesJob.enabled=false"])
+    release.values.append("identitiesJob.enabled=false")
     release.upgrade(users("bob"))
     release.wait_for_rollout()
     assert release.working("bob") == {"bob"}
