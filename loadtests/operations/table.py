@@ -19,6 +19,7 @@ MINIO_LACKS = (
 )  # fmt: skip
 NOT_TIMED = {
     "Listen*Notification": "the response never ends",
+    "MinioTrace": "the response never ends",
     "*BucketReplicationReset": "it reports on a background job",
     "ResetBucketReplication": "it starts a background job",
     "RestoreObject": "MinIO needs a remote tier",

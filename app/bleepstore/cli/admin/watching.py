@@ -10,7 +10,7 @@ from contextlib import suppress
 from itertools import count
 from typing import Any, Final
 
-from bleepstore.cli import tables
+from bleepstore.cli import spellings, tables
 from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.admin.common import Add, Options
 from bleepstore.observe.terminal import notify, printable, printable_json
@@ -21,7 +21,7 @@ ROWS_DEFAULT: Final = 30
 
 _GROUPS: Final = ("user", "bucket", "operation", "node", "client", "phase")
 _COLUMNS: Final = ("age", "phase", "operation", "user", "client", "node", "declared_bytes", "request_id", "path")
-_UNITS_MS: Final = {"ms": 1, "s": 1_000, "m": 60_000, "h": 3_600_000}
+_DURATION_MAX_S: Final = 30 * 86_400
 _CLEAR: Final = "\x1b[H\x1b[2J"
 
 
@@ -35,7 +35,7 @@ def add_watching(add: Add) -> None:
         "--limit", type=_positive, metavar="N", help=f"show this many rows; default: {ROWS_DEFAULT}, or all with --json"
     )
     parser.add_argument(
-        "--every", type=_duration_ms, default=2_000, metavar="DURATION", help="the pause between two views; default: 2s"
+        "--every", type=_seconds, default=2, metavar="DURATION", help="the pause between two views; default: 2s"
     )
     parser.add_argument(
         "--count", type=_positive, metavar="N", help="stop after N views; default: 1, but no limit on a terminal"
@@ -52,7 +52,7 @@ def _add_filters(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--operation", metavar="NAME", help="show only this operation, such as PutObject")
     parser.add_argument(
         "--slower-than",
-        type=_duration_ms,
+        type=_seconds,
         default=0,
         metavar="DURATION",
         help="show only requests that take this long, such as 500ms",
@@ -65,7 +65,7 @@ def _top(client: AdminClient, options: Options) -> None:
     views = options.count or (None if is_live else 1)
     limit = options.limit or (None if options.as_json else ROWS_DEFAULT)
     for view in count() if views is None else range(views):
-        time.sleep(options.every / 1000 if view else 0)
+        time.sleep(options.every if view else 0)
         answer = _poll(client, "running", options, is_first=not view)
         requests = sorted(requests_in(answer), key=lambda each: -each["duration_ms"])
         omitted = sum(each["omitted"] for each in answer["workers"])
@@ -137,7 +137,7 @@ def _line(request: Record) -> str:
 def _poll(client: AdminClient, path: str, options: Options, *, is_first: bool, **more: str | None) -> Any:
     """Ask the server. A later poll is repeated if there is no response, because a reload closes the connection."""
     query = {name: getattr(options, name) for name in ("user", "bucket", "operation")} | more
-    query |= {"min_ms": f"{options.slower_than:.3f}", "headers": "true" if options.headers else None}
+    query |= {"min_ms": f"{options.slower_than * 1000:.3f}", "headers": "true" if options.headers else None}
     for _ in range(0 if is_first else RETRIES_MAX):
         try:
             return client.request("GET", "requests", path, query=query)
@@ -157,10 +157,12 @@ def _time(duration_ms: float) -> str:
     return f"{duration_ms:.1f}ms" if duration_ms < 1_000 else f"{duration_ms / 1_000:.1f}s"
 
 
-def _duration_ms(text: str) -> float:
-    if not (found := re.fullmatch(r"([0-9]{1,6}(?:\.[0-9]+)?)(ms|s|m|h)", text)):
-        raise argparse.ArgumentTypeError(f"expected a time such as 500ms, 2s or 1m, not {text}")
-    return float(found[1]) * _UNITS_MS[found[2]]
+def _seconds(text: str) -> float:
+    """Also accept milliseconds, as in 500ms."""
+    found = int(text[:-2]) / 1000 if re.fullmatch("[0-9]{1,9}ms", text) else spellings.seconds(text)
+    if not 0 <= found <= _DURATION_MAX_S:
+        raise argparse.ArgumentTypeError(f"expected a duration between 0 and 30 days, not {text}")
+    return found
 
 
 def _positive(text: str) -> int:
