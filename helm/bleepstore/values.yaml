@@ -1,7 +1,7 @@
 # Every value with its default. README.md shows them as a table. Names that are not listed here are rejected.
 
 mode: embedded # embedded: one pod that stores objects on its volume. gateway: objects are in a storage service, and several pods can share a database (metadata.engine). cluster: pods that store objects on their volumes; three or more survive the loss of any one
-replicas: 1 # number of pods. A cluster has 3 or more, or begins with 1. Otherwise, more than one requires gateway mode and a shared metadata engine: postgres, raft, redis, dynamodb, firestore or cosmos
+replicas: null # number of pods; by default 1, or 3 for a cluster, which may also begin with 1. Otherwise, more than one requires gateway mode and a shared metadata engine: postgres, raft, redis, dynamodb, firestore or cosmos
 nameOverride: "" # replaces the chart's name in names and labels
 fullnameOverride: "" # replaces RELEASE-bleepstore in the names of all objects
 commonLabels: {} # added to every object

@@ -38,8 +38,8 @@
 {{- else if eq .Values.metadata.engine "sqlite" -}}
 {{- $why = "SQLite's write-ahead log works only between processes on one machine. Two pods would either have separate databases or corrupt a shared database on a network file system" -}}
 {{- end -}}
-{{- if gt (int .Values.replicas) 1 -}}
-{{- fail (printf "replicas: %d is not possible, because %s. Set replicas: 1 (a single pod runs several worker processes). Multiple pods require mode: cluster, or mode: gateway and a shared metadata engine: postgres, raft, redis, dynamodb, or a plug-in engine (metadata.plugin)" (int .Values.replicas) $why) -}}
+{{- if gt (int (include "bleepstore.replicas" .)) 1 -}}
+{{- fail (printf "replicas: %d is not possible, because %s. Set replicas: 1 (a single pod runs several worker processes). Multiple pods require mode: cluster, or mode: gateway and a shared metadata engine: postgres, raft, redis, dynamodb, or a plug-in engine (metadata.plugin)" (int (include "bleepstore.replicas" .)) $why) -}}
 {{- end -}}
 {{- if .Values.autoscaling.enabled -}}
 {{- fail (printf "autoscaling.enabled: autoscaling is not possible, because %s. Multiple pods require mode: gateway and a shared metadata engine: postgres, raft, redis, dynamodb, or a plug-in engine (metadata.plugin)" $why) -}}

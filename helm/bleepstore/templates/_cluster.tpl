@@ -31,7 +31,7 @@
 {{/* JSON: the `cluster` section of bleepstore.yaml. The pod's name and address are in its environment. */}}
 {{- define "bleepstore.clusterSettings" -}}
 {{- $peers := list -}}
-{{- range until (default 3 (int .Values.replicas)) -}}
+{{- range until (default 3 (int (include "bleepstore.replicas" .))) -}}
 {{- $peers = append $peers (include "bleepstore.nodeAddress" (list $ (printf "%s-%d" (include "bleepstore.fullname" $) .))) -}}
 {{- end -}}
 {{- toJson (dict
@@ -80,7 +80,7 @@ restarts no other node.
 {{- if not (or (has $engine (include "bleepstore.sharedEngines" . | fromJsonArray)) .Values.metadata.plugin.shared) -}}
 {{- fail (printf "metadata.engine: the nodes of a cluster cannot share the engine %s. Leave the value out, or choose postgres" $engine) -}}
 {{- end -}}
-{{- if eq (int .Values.replicas) 2 -}}
+{{- if eq (int (include "bleepstore.replicas" .)) 2 -}}
 {{- fail "replicas: a cluster of two pods stops if either does. Set replicas: 1, or 3 or more" -}}
 {{- end -}}
 {{- if and .Values.cluster.convert (not (include "bleepstore.runsRqlite" .)) -}}
@@ -126,4 +126,9 @@ restarts no other node.
 {{- if dig "storage" "tiered" "auto_rebuild" false .Values.config -}}
 {{- fail "config.storage.tiered.auto_rebuild: a cluster's empty pod gets its data from the other pods, so leave the value out. If all volumes are lost, run `bleepstore tier rebuild`" -}}
 {{- end -}}
+{{- end -}}
+
+{{/* The number of pods. A cluster has only one, and so no redundancy, only if the values say so. */}}
+{{- define "bleepstore.replicas" -}}
+{{- if kindIs "invalid" .Values.replicas }}{{ ternary 3 1 (eq .Values.mode "cluster") }}{{ else }}{{ int .Values.replicas }}{{ end -}}
 {{- end -}}

@@ -24,7 +24,7 @@
 {{- fail "mode: this release's store must be converted to become a cluster, which cannot be undone. Make a backup, and set cluster.convert: true with replicas: 1" -}}
 {{- end -}}
 {{- /* Kubernetes would not restart the first pod before the others are ready, and they wait for it. */ -}}
-{{- if ne (int $root.Values.replicas) 1 -}}
+{{- if ne (int (include "bleepstore.replicas" $root)) 1 -}}
 {{- fail "replicas: convert the store with replicas: 1, and raise the value in the next upgrade" -}}
 {{- end -}}
 {{- if $root.Values.storage.tiered -}}
@@ -37,7 +37,7 @@
 
 {{/* Refuses to remove a member of a cluster. A pod that has left is not ready. replicas: 0 only stops the cluster. */}}
 {{- define "bleepstore.checkShrinking" -}}
-{{- $replicas := int .Values.replicas -}}
+{{- $replicas := int (include "bleepstore.replicas" .) -}}
 {{- if $replicas -}}
 {{- range untilStep (sub (int (include "bleepstore.liveSpec" . | fromJson).replicas) 1 | int) (sub $replicas 1 | int) -1 -}}
 {{- $pod := printf "%s-%d" (include "bleepstore.fullname" $) . -}}

@@ -51,7 +51,7 @@ pod=~"{{ $full }}-{{ ternary "[0-9]+" "[a-z0-9]+-[a-z0-9]{5}" (empty (include "b
 {{- define "bleepstore.ruleGroups" -}}
 {{- $groups := (include "bleepstore.file" (list . "files/rules.yaml") | fromYaml).groups -}}
 {{- if not $groups }}{{ fail "files/rules.yaml contains no rule groups" }}{{ end -}}
-{{- $wanted := int (ternary .Values.autoscaling.minReplicas .Values.replicas .Values.autoscaling.enabled) -}}
+{{- $wanted := int (ternary .Values.autoscaling.minReplicas (include "bleepstore.replicas" .) .Values.autoscaling.enabled) -}}
 {{- $scoped := printf "${1}{%s,${3}}" (include "bleepstore.targets" .) -}}
 {{- range $group := $groups -}}
 {{- $rules := list -}}

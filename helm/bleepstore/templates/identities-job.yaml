@@ -1,5 +1,5 @@
 {{- /* This runs even without a state, because the values may have lost their last key. */}}
-{{- $hasServer := or .Values.autoscaling.enabled (int .Values.replicas) }}
+{{- $hasServer := or .Values.autoscaling.enabled (int (include "bleepstore.replicas" .)) }}
 {{- if and (include "bleepstore.usesJob" .) $hasServer (not (dig "server" "read_only" false .Values.config)) }}
 {{- $job := default (dict) .Values.identitiesJob }}
 {{- $annotations := dict }}

@@ -5,7 +5,7 @@ serves from going back to a single server, or to one pod without a quorum. Witho
 {{- $isCluster := include "bleepstore.isCluster" . }}
 {{- $mayConvert := and (eq .Values.metadata.engine "sqlite") (eq .Values.storage.backend "local") .Values.persistence.enabled (not .Values.persistence.existingClaim) }}
 {{- $isChecked := ne (toString (.Values.upgradeCheck).enabled) "false" }}
-{{- if and $isChecked (or $isCluster $mayConvert) (eq (int .Values.replicas) 1) (include "bleepstore.seesKubernetes" .) }}
+{{- if and $isChecked (or $isCluster $mayConvert) (eq (int (include "bleepstore.replicas" .)) 1) (include "bleepstore.seesKubernetes" .) }}
 {{- $hook := dict "helm.sh/hook" "pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" }}
 {{- $url := printf "%s://%s-%%d.%s.%s.svc:9000" (include "bleepstore.scheme" .) (include "bleepstore.fullname" .) (include "bleepstore.headless" .) .Release.Namespace }}
 apiVersion: batch/v1

@@ -12,7 +12,7 @@ metadata:
   {{- end }}
 spec:
   {{- if not .Values.autoscaling.enabled }}
-  replicas: {{ int .Values.replicas }}
+  replicas: {{ int (include "bleepstore.replicas" .) }}
   {{- end }}
   selector:
     matchLabels:

@@ -8,7 +8,7 @@ from tests.packaging.helm.charts import with_values
 
 pytestmark = pytest.mark.ci
 
-CONVERTED = {"mode": "cluster", "cluster.convert": True, "extraArgs": ["--server.region=eu-west-1"]}
+CONVERTED = {"mode": "cluster", "replicas": 1, "cluster.convert": True, "extraArgs": ["--server.region=eu-west-1"]}
 
 
 def test_one_pod_founds_a_cluster_alone_and_does_not_restart_for_two_more() -> None:
@@ -26,3 +26,7 @@ def test_a_conversion_keeps_the_claim_and_has_the_settings_of_the_server() -> No
     assert init["args"] == ["cluster", "init", "--if-needed", "--server.region=eu-west-1"]
     for field in ("image", "env", "volumeMounts", "securityContext"):
         assert init[field] == converted.container[field]
+
+
+def test_a_cluster_is_redundant_unless_the_values_ask_for_one_pod() -> None:
+    assert with_values(4, {"mode": "cluster"}).workload["spec"]["replicas"] == 3

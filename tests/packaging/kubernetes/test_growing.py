@@ -206,7 +206,7 @@ def test_a_conversion_loses_nothing_to_a_killed_pod_or_a_rollback(release: Relea
     def convert_until(function: str) -> None:
         variables = [{"name": "PYTHONPATH", "value": "/halt"}, {"name": "HALT_AT", "value": function}]
         release.upgrade(
-            "--set=mode=cluster,cluster.convert=true",
+            "--set=mode=cluster,replicas=1,cluster.convert=true",
             "--set=extraVolumes[0].name=halt,extraVolumes[0].configMap.name=halt",
             "--set=extraVolumeMounts[0].name=halt,extraVolumeMounts[0].mountPath=/halt",
             f"--set-json=extraEnv={json.dumps(variables)}",
