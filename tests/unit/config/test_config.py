@@ -200,9 +200,9 @@ def pages() -> str:
     return "\n".join(page.read_text() for page in (ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))))
 
 
-# The first lines of YAML examples that are not server configuration. They are for Prometheus, Compose and
+# The first lines of YAML examples that are not server configuration. They are for Prometheus, the chart, Compose and
 # `bleepstore admin apply`.
-OTHERS = ("scrape_configs:", "services:", "buckets:", "storage:\n  s3:", "dbs:", "- alert:")
+OTHERS = ("scrape_configs:", "services:", "buckets:", "storage:\n  s3:", "dbs:", "- alert:", "- record:", "metrics:")
 
 
 def test_yaml_in_the_documentation_is_a_valid_configuration(tmp_path: Path) -> None:
