@@ -34,6 +34,7 @@ def test_the_certificate_covers_the_domains_and_the_service_names() -> None:
             f"demo-bleepstore.{NAMESPACE}",
             f"demo-bleepstore.{NAMESPACE}.svc",
             f"demo-bleepstore.{NAMESPACE}.svc.cluster.local",
+            f"demo-bleepstore-admin.{NAMESPACE}.svc",
             "s3.internal",
         ],
         "duration": "2160h",
