@@ -39,7 +39,7 @@ def may(caller: Caller, bucket: str) -> set[str]:
 
 
 def stored(root: Caller, key: Caller) -> Any:
-    return done(root.admin("GET", f"credentials/{key.keys.access_key}")).json
+    return done(root.admin("GET", f"credentials/{key.keys.access_key}")).json | {"last_use": None}
 
 
 def test_a_key_inherits_the_policy_and_expiry_of_its_creator(root: Caller, bucket: str) -> None:
@@ -130,7 +130,8 @@ def test_an_operator_sees_inherited_limits_and_removes_them(
 
     def rows() -> set[tuple[str, ...]]:
         lines = (run("users", "show", user).out + run("keys", "list", "--user", user).out).splitlines()
-        return {tuple(line.split()) for line in lines if line.startswith(name)}
+        cells = (line.split() for line in lines if line.startswith(name))
+        return {(*each[:6], each[-1]) for each in cells}  # without the last use
 
     assert (may(made, bucket), rows()) == (set(), {(name, user, "yes", END, "store", created, "yes")})
     assert "NARROWED" in run("users", "show", user).out

@@ -37,6 +37,7 @@ EXAMPLES = {
     "encryption.keys": MASTER_KEY,
     "encryption.keys_file": "HERE/keys",
     "metadata.raft.urls": URL,
+    "observability.audit_targets": json.dumps([{"name": "hook", "type": "webhook", "url": URL}]),
     "notifications.targets": json.dumps([{"name": "hook", "type": "webhook", "url": URL}]),
     "server.host": "127.0.0.2",
     "server.tls.cert_file": PEM,

@@ -73,7 +73,7 @@ _IS_TIERED: Final = ("SELECT 1 FROM sqlite_master WHERE name = 'tier_log'", "SEL
 # The reads of requests wait for a batch on the hub, as look-ups do.
 _READS: Final = (
     "annotations", "bucket_quota", "identities", "identity", "list_buckets", "list_current", "list_notes",
-    "list_uploads", "list_versions", "note", "parts", "upload", "user_quota",
+    "list_uploads", "list_versions", "note", "parts", "quota_after", "upload", "user_limits", "user_quota",
 )  # fmt: skip
 
 

@@ -15,10 +15,10 @@ if __name__ == "__main__":
 
     put = unpacking._attempt
 
-    def put_or_wait(key: str, write: Any) -> Any:
-        if key == HELD:
+    def put_or_wait(store: Any, new: Any, write: Any) -> Any:
+        if new.key == HELD:
             runtime.sleep(NEVER_S)
-        return put(key, write)
+        return put(store, new, write)
 
     unpacking._attempt = put_or_wait  # type: ignore[assignment]
     sys.exit(cli.main(sys.argv[1:]))
