@@ -63,7 +63,8 @@ class SqlQuotas(SqlWrites):
         if user_id is not None:
             return self._user_quota(user_id, named)
         limits = quotas.limits_of(growth.bucket)
-        found = self._opened.listed_rows(READ_BUCKET, {**named, "is_limited": int(limits.max_bytes is not None)})
+        read = self._opened.rows if limits.max_bytes is None else self._opened.listed_rows  # which scans the uploads
+        found = read(READ_BUCKET, {**named, "is_limited": int(limits.max_bytes is not None)})
         return Quota(*limits, *(found[0] if found else (0, 0)))
 
     def _user_quota(self, user_id: str, growth: Params) -> Quota:
