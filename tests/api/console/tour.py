@@ -114,7 +114,7 @@ PAGES = {
     ),
     **{
         name: (f"/{name}",)
-        for name in ("connect", "users", "groups", "keys", "policies", "jobs", "audit", "configuration")
+        for name in ("connect", "users", "groups", "roles", "keys", "policies", "jobs", "audit", "configuration")
     },
     "origins": ("/origins",),
     "attach": ("/origins", lambda tab: tab.press("Attach origin")),
