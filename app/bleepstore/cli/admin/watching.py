@@ -14,6 +14,7 @@ from bleepstore.cli import spellings, tables
 from bleepstore.cli.admin.client import AdminClient, AdminError
 from bleepstore.cli.admin.common import Add, Options
 from bleepstore.observe.terminal import notify, printable, printable_json
+from bleepstore.runtime.back_off import retry
 from bleepstore.watching.following import POLL_EVERY_S, Follower, Record, ended, requests_in
 
 RETRIES_MAX: Final = 20  # polls in a row without an answer, as during a reload
@@ -138,14 +139,12 @@ def _poll(client: AdminClient, path: str, options: Options, *, is_first: bool, *
     """Ask the server. A later poll is repeated if there is no response, because a reload closes the connection."""
     query = {name: getattr(options, name) for name in ("user", "bucket", "operation")} | more
     query |= {"min_ms": f"{options.slower_than * 1000:.3f}", "headers": "true" if options.headers else None}
-    for _ in range(0 if is_first else RETRIES_MAX):
-        try:
-            return client.request("GET", "requests", path, query=query)
-        except AdminError as error:
-            if error.status and error.status != 503:
-                raise
-        time.sleep(POLL_EVERY_S)
-    return client.request("GET", "requests", path, query=query)
+    return retry(
+        lambda: client.request("GET", "requests", path, query=query),
+        AdminError,
+        [POLL_EVERY_S] * (0 if is_first else RETRIES_MAX),
+        only_if=lambda error: not error.status or error.status == 503,
+    )
 
 
 def _target(request: Record) -> str:

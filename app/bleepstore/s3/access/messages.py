@@ -46,10 +46,10 @@ def denied(
     return reasons.error_for(message, reason, resource)
 
 
-def unexplained(request: S3Request, why: str, message: str | None = None) -> AccessDenied:
+def unexplained(request: S3Request, why: str) -> AccessDenied:
     """Return an error whose reason only the logs get."""
     resource = reasons.s3_arn(request.target.bucket or "", request.target.key)
-    return reasons.error_for(message, Reason(request.rule.action, "", why), resource)
+    return reasons.error_for(None, Reason(request.rule.action, "", why), resource)
 
 
 def is_insider(request: S3Request, bucket: Bucket | None) -> bool:
