@@ -56,6 +56,11 @@ def in_cluster(condition: str, marks: str) -> Group:
 
 
 QUICK = "api clients/pytest_plugin contract system/backup/export system/released system/server system/tiering unit"
+# Files start in this order, so that none of the long ones is left to run alone at the end.
+SLOWEST_IN_CI = (
+    "system/released system/cluster system/reliability system/backup system/power system/migration clients/tools "
+    "packaging/helm"
+)
 SMOKE = "clients/tools/test_boto3.py"
 CI_MARKS = f"ci and not full and {USUAL}"
 QUICK_MARKS = f"not full and not ci and {USUAL}"
@@ -126,15 +131,9 @@ FULL = {
 }
 OTHERS = {
     "quick": Group(QUICK, QUICK_MARKS, {PYTHON_ONLY: "1"}, jobs_per_cpu=1),
-    "ci-chart": Group("packaging/helm", CI_MARKS),
-    "ci-clients": Group("clients/tools", CI_MARKS),
-    "ci-engines": Group(QUICK, CI_MARKS),
+    "ci": Group(f"{SLOWEST_IN_CI} {QUICK}", CI_MARKS),
     "ci-postgres-aws": replace(on("aws+metadata-postgres"), paths=SMOKE, marks=USUAL, is_serial=True),
     "ci-rqlite": replace(on("metadata-raft"), paths=SMOKE, marks=USUAL, is_serial=True),
-    "ci-durability": Group(
-        "system/backup system/reliability system/power system/migration/volume system/migration/slashes", CI_MARKS
-    ),
-    "ci-cluster": Group("system/cluster", CI_MARKS),
     "nightly": Group(
         f"{QUICK} clients/tools system/cluster system/migration system/reliability system/backup",
         "not image",
