@@ -48,7 +48,13 @@ SUMMARIES: Final = {
     "version": "Print the version.",
 }
 # The modules that are not named after their command.
-MODULES: Final = {"admin": "admin.command", "import": "import_", "migrate": "migrate.command"}
+MODULES: Final = {
+    "admin": "admin.command",
+    "du": "find.du",
+    "import": "import_",
+    "migrate": "migrate.command",
+    "query": "find.query",
+}
 
 
 def parse(arguments: Sequence[str]) -> argparse.Namespace:

@@ -75,8 +75,8 @@ def _explicit_denial(call: Call, role: Role, action: str, values: Values) -> str
     for each in call.identities.trust_of(role).applying(call.principal, action, trust.ROLE, values):
         if each.denies:
             return f"denied by {reasons.named(each, "the role's trust policy")}"
-    own = reasons.of_other(call.principal, action, role.arn, values).logged
-    return own if own.startswith("denied") else ""
+    own = reasons.of_other(call.principal, action, role.arn, values)
+    return own.logged if own.is_explicit else ""
 
 
 def warn_of_useless_session(call: Call) -> None:

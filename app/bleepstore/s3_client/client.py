@@ -344,7 +344,8 @@ def _error_in(response: Response) -> Unavailable | Rejected:
     if status in _PASSING or code in _PASSING_CODES:
         return Unavailable(reason)
     region = response.headers.get("x-amz-bucket-region") or response.text("Region")
-    return Rejected(reason, status, code, region, is_marker=response.headers.get("x-amz-delete-marker") == "true")
+    is_marker = response.headers.get("x-amz-delete-marker") == "true"
+    return Rejected(reason, status, code, region, key=response.text("Key"), is_marker=is_marker)
 
 
 class _Connection(Connection):

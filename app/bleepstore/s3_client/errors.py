@@ -14,12 +14,20 @@ class Rejected(InvalidRequest):
     """A request was refused. `answer` is the service's HTTP status, or 0 if the refusal is this server's own."""
 
     def __init__(
-        self, reason: str, answer: int = 0, remote_code: str = "", region: str = "", *, is_marker: bool = False
+        self,
+        reason: str,
+        answer: int = 0,
+        remote_code: str = "",
+        region: str = "",
+        *,
+        key: str = "",
+        is_marker: bool = False,
     ) -> None:
         super().__init__(reason)
         self.answer = answer
         self.remote_code = remote_code
         self.region = region  # the bucket's region, if the service named it
+        self.key = key  # the object that the error is about, if the service named it
         self.is_marker = is_marker  # the request named a delete marker
 
     @property

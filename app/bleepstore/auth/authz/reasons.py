@@ -32,6 +32,7 @@ class Reason(NamedTuple):
     action: str
     told: str
     logged: str
+    is_explicit: bool = False  # a statement denies the action
 
 
 def arn_of(caller: Principal) -> str:
@@ -137,7 +138,7 @@ def _with_near_miss(reason: Reason, own: IdentityPolicies, principal: Principal,
                 yield each
 
     near: Match | None = None
-    if own.asks_request and reason.logged.startswith("no "):
+    if own.asks_request and not reason.is_explicit:
         near = next((each for policies in own.sets() for each in own.matches(policies, conditional)), None)
     if near is None:
         return reason
@@ -147,7 +148,8 @@ def _with_near_miss(reason: Reason, own: IdentityPolicies, principal: Principal,
 
 def _explicit(action: str, kind: str, statement: Statement, source: str) -> Reason:
     article = "an" if kind[0] == "i" else "a"
-    return Reason(action, f" with an explicit deny in {article} {kind}", f"denied by {named(statement, source)}")
+    told = f" with an explicit deny in {article} {kind}"
+    return Reason(action, told, f"denied by {named(statement, source)}", is_explicit=True)
 
 
 def named(statement: Statement, source: str) -> str:

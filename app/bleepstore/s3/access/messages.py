@@ -38,7 +38,7 @@ def denied(
     if is_insider(request, bucket):
         general = reasons.of_s3(principal, action, bucket, None, key, context)
         shown = _NOT_IN_XML.sub(lambda found: quote(found[0]), resource)
-        needed, told, _ = general or Reason(action, _UNDECIDED if needs_object else "", "")
+        needed, told, *_ = general or Reason(action, _UNDECIDED if needs_object else "", "")
         message = f'User: {reasons.arn_of(principal)}{reasons.NOT_AUTHORIZED}{needed} on resource: "{shown}"{told}'
     if reason is None and needs_object and is_missing:
         reason = Reason(action, "", "the object does not exist, and only a caller with s3:ListBucket may learn that")

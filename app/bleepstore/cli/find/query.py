@@ -8,7 +8,8 @@ from importlib.util import find_spec
 from itertools import batched, chain, islice
 from typing import TYPE_CHECKING, BinaryIO, Final
 
-from bleepstore.cli import s3_access, tables
+from bleepstore.cli import tables
+from bleepstore.cli.find import s3_access
 from bleepstore.cli.invocation import OK, PROBLEMS, Commands, Invocation
 from bleepstore.config import ConfigError
 from bleepstore.jobs.reports import csv_cells
@@ -61,7 +62,7 @@ def run(invocation: Invocation) -> int:
                 fetch, prefix, columns, file.write, with_versions=options.versions, skips_denied=options.skip_denied
             )
         except Rejected as error:
-            if "AccessDenied The column" not in error.message:
+            if error.remote_code != "AccessDenied" or not error.key:
                 raise
             raise Rejected(
                 f"{error.message} Name fewer columns, or leave these objects out with --skip-denied."

@@ -84,7 +84,10 @@ def fetcher(invocation: Invocation, bucket: str) -> Fetch:
             return retry(lambda: once(query), Unavailable, PAUSES_S, only_if=lambda error: error.__cause__ is None)
         except (Rejected, Unavailable) as error:
             hint = "; is this the address of the S3 API?" if error.message.strip().isdigit() else ""
-            raise Rejected(f"{url}/{bucket}: {error.message.strip()}{hint}") from None
+            message = f"{url}/{bucket}: {error.message.strip()}{hint}"
+            if isinstance(error, Rejected):
+                raise Rejected(message, error.answer, error.remote_code, key=error.key) from None
+            raise Rejected(message) from None
 
     return fetch
 

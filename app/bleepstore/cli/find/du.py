@@ -6,7 +6,8 @@ import sys
 from argparse import ArgumentTypeError
 from typing import Final
 
-from bleepstore.cli import s3_access, tables
+from bleepstore.cli import tables
+from bleepstore.cli.find import s3_access
 from bleepstore.cli.invocation import OK, Commands, Invocation
 from bleepstore.domain import find
 from bleepstore.observe.terminal import notify, print_json, printable

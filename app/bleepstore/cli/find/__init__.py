@@ -1,0 +1,1 @@
+"""`bleepstore du` and `bleepstore query`, which are S3 clients. specs/find.md describes their requests."""
