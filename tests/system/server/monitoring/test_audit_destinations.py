@@ -14,6 +14,7 @@ from bleepstore.events.targets.base import Refused, Unreachable
 from bleepstore.observe.audit_file import AuditFile, rotated_files
 from tests.api.admin.api import Admin
 from tests.support.audit_log import audit_records
+from tests.support.brokers import Kafka, Nats, RedisStreams
 from tests.support.metrics import scraped
 from tests.support.ports import free_port
 from tests.support.waiting import eventually, wait_until
@@ -106,6 +107,21 @@ def test_target_that_hangs_or_is_away_stops_no_request_and_then_gets_all(start_s
             )
         )
         assert scraped(server)["audit_dropped_total", (("kind", "target"),)] == 0
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("kind", [Kafka, Nats, RedisStreams])
+def test_broker_gets_a_message_for_each_record_also_after_it_was_killed(kind, start_server, tmp_path):
+    with kind.running(tmp_path) as broker:
+        path, targets = tmp_path / "audit.log", json.dumps([broker.target("audit")])
+        s3 = start_server("--observability.audit_targets", targets, "--observability.audit_file", str(path)).client()
+        s3.create_bucket(Bucket="audited")
+        wait_until(lambda: broker.received("audit"), "the first delivery")
+        broker.kill9()
+        s3.delete_objects(Bucket="audited", Delete={"Objects": [{"Key": f"k{number}"} for number in range(20)]})
+        broker.start()
+        wait_until(lambda: len(audit_records(path)) == 22, "the file's records")
+        assert eventually(lambda: set(broker.received("audit")) == set(path.read_bytes().splitlines()))
 
 
 @pytest.mark.full
