@@ -37,18 +37,18 @@ def cluster() -> None:
 
 @pytest.fixture(scope="session")
 def earlier(tmp_path_factory: pytest.TempPathFactory) -> Version:
-    return _released(EARLIER_COMMIT, tmp_path_factory.mktemp("earlier"))
+    return _released(EARLIER_COMMIT, "server", tmp_path_factory.mktemp("earlier"))
 
 
 @pytest.fixture(scope="session")
 def rolling_from(tmp_path_factory: pytest.TempPathFactory) -> Version:
     """0.28.1, from which a cluster can be upgraded pod by pod."""
-    return _released(BEFORE_BLOCKS[:8], tmp_path_factory.mktemp("rolling-from"))
+    return _released(BEFORE_BLOCKS[:8], "cluster", tmp_path_factory.mktemp("rolling-from"))
 
 
-def _released(commit: str, tree: Path) -> Version:
+def _released(commit: str, target: str, tree: Path) -> Version:
     """Return the chart and the image of an earlier release, from the repository's history."""
-    # With the file modes of a checkout, the build reuses the layer that compiles rqlited.
+    # With the file modes of a checkout, the build can reuse the layers that have not changed.
     archive = subprocess.run(["git", "-c", "tar.umask=user", "archive", commit], cwd=ROOT, capture_output=True)
     if archive.returncode != 0:
         missing_commit(commit)
@@ -57,7 +57,7 @@ def _released(commit: str, tree: Path) -> Version:
     dockerfile = tree / "Dockerfile"
     dockerfile.write_text(dockerfile.read_text().replace("--require-hashes", "--require-hashes --no-deps"))
     version = Version(tree / "helm/bleepstore", f"tested-at-{commit}")
-    _provide(f"bleepstore:{version.tag}", "--target=cluster", str(tree))
+    _provide(f"bleepstore:{version.tag}", f"--target={target}", str(tree))
     return version
 
 
