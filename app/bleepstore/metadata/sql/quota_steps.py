@@ -86,7 +86,7 @@ def _quota_steps(added: str = "", anticipated: str = "", completes: str = "0") -
         return (count,)  # a mutation that only deletes is never rejected
     checked = changes + anticipated
 
-    def room(max_bytes: str, **whose: str) -> str:
+    def bytes_left(max_bytes: str, **whose: str) -> str:
         uploads = reserved(**whose, growth=None, but=":upload_id")  # an append has an open upload of its own
         return f"CASE WHEN {max_bytes} IS NULL OR {completes} THEN {max_bytes} ELSE {max_bytes} - {uploads} END"
 
@@ -97,7 +97,7 @@ def _quota_steps(added: str = "", anticipated: str = "", completes: str = "0") -
                 SELECT 1 FROM bucket_documents AS quota JOIN bucket_usage AS used ON used.bucket_id = quota.bucket_id
                 JOIN (SELECT sum(objects) AS objects, sum(size_bytes) AS size_bytes FROM ({checked})) AS more
                 WHERE quota.bucket_id = plan.bucket_id AND quota.kind = 'quota'
-                    AND {exceeds("used", room("(quota.body ->> 0)", bucket_id="quota.bucket_id"), "(quota.body ->> 1)")})
+                    AND {exceeds("used", bytes_left("(quota.body ->> 0)", bucket_id="quota.bucket_id"), "(quota.body ->> 1)")})
             """,  # noqa: S608 - constants
             "is_counted",
         ),
@@ -108,7 +108,7 @@ def _quota_steps(added: str = "", anticipated: str = "", completes: str = "0") -
                     SELECT user_id, sum(objects) AS objects, sum(size_bytes) AS size_bytes FROM ({checked})
                     WHERE user_id IS NOT NULL GROUP BY user_id
                 ) AS more JOIN user_usage AS used ON used.user_id = more.user_id
-                WHERE {exceeds("used", room("used.max_bytes", user_id="used.user_id"), "used.max_objects")})
+                WHERE {exceeds("used", bytes_left("used.max_bytes", user_id="used.user_id"), "used.max_objects")})
             """,  # noqa: S608 - constants
             "is_counted",
         ),
