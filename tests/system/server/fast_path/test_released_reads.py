@@ -1,4 +1,7 @@
-"""Reads get the same bytes, access decisions, log events and metrics as from release 0.28.1, on the same data."""
+"""Reads get the same bytes, access decisions, log events and metrics as from release 0.28.1, on the same data.
+
+Only the explanations of denials differ.
+"""
 
 from __future__ import annotations
 

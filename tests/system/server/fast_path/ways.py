@@ -12,7 +12,7 @@ import re
 import shutil
 import ssl
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +30,9 @@ _ELEMENTS = re.compile(
     rb"<(RequestId|LastModified|RetainUntilDate|CreationDate|Initiated|UploadId|UploadIdMarker|NextUploadIdMarker|VersionId|DeleteMarkerVersionId|"
     rb"CopySourceVersionId|VersionIdMarker|NextVersionIdMarker|ServerTime|(?<=<Rule><)ID)>(?!null<)[^<]*<"
 )
+# A release before 0.37 explains no denial, in its response or in its log.
+_DENIAL = re.compile(rb"(HTTP/1\.1 403 (?:[^\r]+\r\n)*?Content-Length: |<Code>AccessDenied</Code><Message>)[^\r<]*")
+_DENIAL_FIELDS = ("action", "resource", "reason", "bytes_out")
 _CLOSED = (Truncated, ConnectionError, ssl.SSLEOFError)
 _OWN_FIELDS = ("time", "ms", "request_id", "pid")
 _COMPARED_EVENTS = ("request.", "response.", "connection.")
@@ -68,6 +71,7 @@ class Ways:
     short: RunningServer
     long: RunningServer
     tls: ssl.SSLContext | None = None
+    has_release: bool = False
 
     @property
     def servers(self) -> tuple[RunningServer, RunningServer]:
@@ -77,7 +81,8 @@ class Ways:
         """Return a message for each difference between the two paths, and for each unexpected status."""
         found = []
         for case in cases:
-            by_short, by_long = (ask(server, case, self.tls) for server in self.servers)
+            heard = (ask(server, case, self.tls) for server in self.servers)
+            by_short, by_long = (replace(each, received=self._shared(each.received)) for each in heard)
             if by_short != by_long:
                 found.append(f"{case.name}:\n    short: {_shown(by_short)}\n    long:  {_shown(by_long)}")
             elif case.status is not None and (by_short.statuses or (0,))[-1] != case.status:
@@ -86,32 +91,43 @@ class Ways:
 
     def streams_differ(self, wire: bytes) -> str:
         """Send these bytes to both servers, and describe any difference in their responses. Return "" if none."""
-        by_short, by_long = (normalised(stream_of(server.port, wire, self.tls)) for server in self.servers)
+        by_short, by_long = (self._shared(stream_of(server.port, wire, self.tls)) for server in self.servers)
         return "" if by_short == by_long else f"{wire[:600]!r}\n    short: {by_short!r}\n    long:  {by_long!r}"
 
     def replies_differ(self, case: Case, times: int) -> str:
         """Send the case's only step `times` times to both servers, and describe any difference. Return "" if none."""
-        by_short, by_long = (normalised(replies(server, case, times, self.tls)) for server in self.servers)
+        by_short, by_long = (self._shared(replies(server, case, times, self.tls)) for server in self.servers)
         return "" if by_short == by_long else f"{case.name}\n    short: {by_short!r}\n    long:  {by_long!r}"
 
     def differences_in_log(self) -> list[str]:
         """Compare the events in both logs in order, ignoring the fields that always differ."""
-        if eventually(lambda: events(self.short) == events(self.long)):
+        if eventually(lambda: self._events(self.short) == self._events(self.long)):
             return []
-        by_short, by_long = (events(server) for server in self.servers)
+        by_short, by_long = (self._events(server) for server in self.servers)
         first = next((pair for pair in zip(by_short, by_long, strict=False) if pair[0] != pair[1]), ("", ""))
         return [f"the logs have {len(by_short)} and {len(by_long)} events:\n    {first[0]}\n    {first[1]}"]
 
     def differences_in_metrics(self) -> list[str]:
-        if eventually(lambda: samples(self.short, self.tls) == samples(self.long, self.tls)):
+        if eventually(lambda: self._samples(self.short) == self._samples(self.long)):
             return []
-        by_short, by_long = (samples(server, self.tls) for server in self.servers)
+        by_short, by_long = (self._samples(server) for server in self.servers)
         names = sorted(set(by_short) | set(by_long))
         return [
             f"{name}: {by_short.get(name)} and {by_long.get(name)}"
             for name in names
             if by_short.get(name) != by_long.get(name)
         ]
+
+    def _shared(self, received: bytes) -> bytes:
+        return normalised(_DENIAL.sub(rb"\1~", received) if self.has_release else received)
+
+    def _events(self, server: RunningServer) -> list[dict[str, Any]]:
+        masked = dict.fromkeys(_DENIAL_FIELDS if self.has_release else ())
+        return [each | masked if each.get("status") == 403 else each for each in events(server)]
+
+    def _samples(self, server: RunningServer) -> dict[str, float]:
+        found = samples(server, self.tls)
+        return {name: value for name, value in found.items() if not (self.has_release and "bytes_sent" in name)}
 
 
 @contextlib.contextmanager
@@ -129,7 +145,8 @@ def both_ways(
     long = RunningServer(home / "long", settings, same | {"BLEEPSTORE_SERVER_SHORT_WAY": "false"})
     if release is not None:
         long.environ, long.cwd = same | {"PYTHONPATH": f"{release}:{GUARD}"}, release
-    ways = Ways(short, long, None if certificate is None else ssl.create_default_context(cafile=str(certificate)))
+    tls = None if certificate is None else ssl.create_default_context(cafile=str(certificate))
+    ways = Ways(short, long, tls, has_release=release is not None)
     try:
         first, second = (short, long) if release is None else (long, short)
         seed(first.start())
