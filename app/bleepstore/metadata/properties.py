@@ -86,6 +86,7 @@ QUEUE_LOSSES = _declare("queue_losses", _DATABASE, "the queue's losses")
 REPLICATION = _declare("replication:*", _DATABASE, "the progress of replication")
 LIFECYCLE_CURSORS = _declare("lifecycle", _DATABASE, "the progress of lifecycle rules")  # but see kv/backup
 STATE_FILE = _declare("state_file", _DATABASE, "the digest of the last state file that was applied")
+DEFAULT_ACCESS = _declare("default_bucket_access", _DATABASE, "the public access of default buckets")
 MANAGED_KEYS = _declare("managed_keys/*", _DATABASE, "the access keys that a state file's manager has created")
 
 JOB_EPOCH = _declare("batch_epoch", _NEVER, "the epoch of batch jobs")  # without it, running jobs are suspended

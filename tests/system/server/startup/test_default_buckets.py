@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from typing import Any
 
 import pytest
 from botocore import UNSIGNED
 from botocore.exceptions import ClientError
 
+from bleepstore.core.buckets.policy import canned
 from tests.conftest import StartServer
 
 FLAGS = ("--server.default_buckets", "photos,logs:versioned")
@@ -94,6 +96,22 @@ def test_anonymous_access_is_granted_only_when_the_bucket_is_created(
     s3.delete_bucket_policy(Bucket="site")
     server.restart()
     assert status_of(anyone.get_object, Key="index.html") == 403
+
+
+@pytest.mark.full
+def test_anonymous_access_ends_with_its_option_but_no_other_policy_does(start_server: StartServer) -> None:
+    server = start_server("--server.default_buckets", "site:public,edited:download,by-hand")
+    s3, anyone = server.client(), server.client(signature_version=UNSIGNED)
+    s3.put_object(Bucket="site", Key="index.html")
+    denial = {"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject", "Resource": "arn:aws:s3:::edited/*"}
+    own = {"edited": json.dumps({"Statement": [denial]}), "by-hand": canned("download", "by-hand")}
+    for name, policy in own.items():
+        s3.put_bucket_policy(Bucket=name, Policy=policy)
+    for option, expected in ((":download", (200, 403)), ("", (403, 403)), (":public", (403, 403))):
+        server.args = ("--server.default_buckets", f"site{option},edited,by-hand")
+        server.restart()
+        assert (status_of(anyone.get_object, Key="index.html"), status_of(anyone.put_object, Key="new")) == expected
+    assert {name: s3.get_bucket_policy(Bucket=name)["Policy"] for name in own} == own
 
 
 def status_of(call: Any, **arguments: Any) -> int:
