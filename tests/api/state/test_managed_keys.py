@@ -79,3 +79,10 @@ def test_pruning_removes_an_omitted_key_once(space):
     apply(space, "own")
     assert not apply(space, prunes=True).problems
     assert present(space) == set()
+
+
+def test_a_key_is_removed_although_a_configured_user_has_taken_its_owners_name(space, monkeypatch):
+    apply(space, "own")
+    monkeypatch.setattr(space.identities, "fixed", {"ann": space.identities.root})
+    assert not managed_keys.apply(space, conformed({}), "chart").problems
+    assert present(space) == set()

@@ -289,7 +289,7 @@ def delete_key(identities: Identities, by: Actor, key_id: str) -> None:
 
     def edit(txn: IdentityTransaction) -> None:
         key = txn.need(AccessKey, key_id)
-        user = _owner(txn, key.user)
+        user = txn.find(User, key.user) or _owner(txn, key.user)  # a configured user may have taken the name
         txn.drop(key)
         txn.put(replace(user, keys=tuple(each for each in user.keys if each != key_id)))
 
