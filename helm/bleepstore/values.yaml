@@ -36,7 +36,7 @@ encryption:
   keysKey: master-keys # the entry in that Secret that holds the master keys
 
 # Buckets to create at startup if they do not exist: {name: photos, policy: none, versioning: true}. Buckets are never
-# removed.
+# removed. If you change a bucket's policy here, the public access that it had from this list ends.
 buckets: []
 # Additional users: {accessKey: ann, secretKey: …}, or {accessKey: ann, existingSecret: …, existingSecretKey: …}. A user
 # with a policy may do what the policy allows. A user without one owns only the buckets that they create. Removing an

@@ -6,6 +6,7 @@
 {{- include "bleepstore.checkStorage" . -}}
 {{- include "bleepstore.checkOrigins" . -}}
 {{- include "bleepstore.checkBackup" . -}}
+{{- include "bleepstore.checkAuditFile" . -}}
 {{- include "bleepstore.checkAccess" . -}}
 {{- include "bleepstore.checkIdentities" . -}}
 {{- include "bleepstore.checkNetwork" . -}}
@@ -86,6 +87,20 @@
 {{- if has . (list "ReadWriteMany" "ReadOnlyMany") -}}
 {{- fail (printf "persistence.accessModes: %s implies a network file system, on which SQLite can lose data. Use ReadWriteOnce or ReadWriteOncePod" .) -}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* The server would start without its audit file, and lose every record. */}}
+{{- define "bleepstore.checkAuditFile" -}}
+{{- $file := toString (default "" (.Values.config.observability).audit_file) -}}
+{{- if and $file (not (contains "${" $file)) (.Values.containerSecurityContext).readOnlyRootFilesystem -}}
+{{- $isWritable := hasPrefix "/dev/" $file | or (hasPrefix "/proc/" $file) -}}
+{{- range (include "bleepstore.container" . | fromYamlArray | first).volumeMounts -}}
+{{- if and (not .readOnly) (hasPrefix (printf "%s/" (clean .mountPath)) (printf "%s/" (clean $file))) }}{{ $isWritable = true }}{{ end -}}
+{{- end -}}
+{{- if not $isWritable -}}
+{{- fail (printf "config.observability.audit_file: the pod cannot write to %s. Use /data/audit.log, /dev/stdout, or a path in extraVolumeMounts" $file) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

@@ -150,7 +150,9 @@ true
 {{- $_ := set $state $section (concat $entries (default (list) (get $state $section))) -}}
 {{- end -}}
 {{- if not (include "bleepstore.hasOldImage" .) -}}
-{{- $_ := set $state "manager" (printf "helm:%s/%s" .Release.Namespace (include "bleepstore.fullname" .)) -}}
+{{- /* A release that gets another's store, as by a restore, gets its keys too. Only gateways can serve one store together. */ -}}
+{{- $own := printf "helm:%s/%s" .Release.Namespace (include "bleepstore.fullname" .) -}}
+{{- $_ := set $state "manager" (ternary "helm" $own (empty (include "bleepstore.isShared" .))) -}}
 {{- end -}}
 {{- toPrettyJson $state -}}
 {{- end -}}

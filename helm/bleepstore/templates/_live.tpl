@@ -24,6 +24,8 @@ Parallel
 {{/* Rejects an upgrade that Kubernetes would reject halfway, after Helm has replaced the ConfigMap and the Secrets. */}}
 {{- define "bleepstore.checkUpgrade" -}}
 {{- $name := include "bleepstore.fullname" . -}}
+{{- $isGuarded := and (or (include "bleepstore.hasClaim" .) (include "bleepstore.isShared" .)) (ne (toString (.Values.upgradeCheck).enabled) "false") -}}
+{{- if $isGuarded }}{{ include "bleepstore.checkSameVolume" . }}{{ end -}}
 {{- with dig "data" "bleepstore.yaml" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) | fromYaml -}}
 {{- $wasCluster := not (empty (.cluster).peers) -}}
 {{- if not (include "bleepstore.isCluster" $) -}}
@@ -35,6 +37,7 @@ Parallel
 {{- else -}}
 {{- include "bleepstore.checkConversion" (list $ .) -}}
 {{- end -}}
+{{- if and $isGuarded (eq $wasCluster (ne (include "bleepstore.isCluster" $) "")) }}{{ include "bleepstore.checkSameFormat" (list $ .) }}{{ end -}}
 {{- if and $wasCluster $.Values.storage.tiered (ne .storage.backend "tiered") -}}
 {{- $tiered := dig "storage" "tiered" (dict) $.Values.config -}}
 {{- if or (not ($tiered.hot).max_bytes) (eq (toString $tiered.ack) "cold") -}}
@@ -59,6 +62,49 @@ Parallel
 {{- if and (hasKey $wanted $value) (ne (toJson $found) (toJson (index $wanted $value))) -}}
 {{- fail (printf "%s: Kubernetes cannot change this in a StatefulSet, from %s to %s. Keep the value, or see \"Values that cannot change\" in the chart's README" $value (toJson $found) (toJson (index $wanted $value))) -}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Takes (list value old new consequence). Fails if the value changes. */}}
+{{- define "bleepstore.keepValue" -}}
+{{- if ne (index . 1) (index . 2) -}}
+{{- fail (printf "%s: after a change from %q to %q, %s. Nothing was changed. If you have moved the data yourself, set upgradeCheck.enabled=false for this upgrade" (index . 0) (index . 1) (index . 2) (index . 3)) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Rejects a new name or subPath, with which a pod would find no data and begin an empty store. */}}
+{{- define "bleepstore.checkSameVolume" -}}
+{{- $empty := "the release would serve a new, empty store" -}}
+{{- $live := include "bleepstore.liveSpec" . | fromJson -}}
+{{- range dig "template" "spec" "containers" (list) $live -}}
+{{- if eq .name "bleepstore" -}}
+{{- range .volumeMounts -}}
+{{- if and (eq .name "data") (eq .mountPath "/data") -}}
+{{- include "bleepstore.keepValue" (list "persistence.subPath" (clean (default "." .subPath)) (clean (default "." $.Values.persistence.subPath)) $empty) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- if and (not $live) .Release.IsUpgrade (include "bleepstore.hasClaim" .) (not .Values.persistence.existingClaim) -}}
+{{- range (lookup "v1" "Service" .Release.Namespace "").items -}}
+{{- $labels := default (dict) .metadata.labels -}}
+{{- $isOurs := regexMatch (printf `^%s-\d+\.\d+\.` $.Chart.Name) (get $labels "helm.sh/chart") -}}
+{{- if and $isOurs (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (hasSuffix "-headless" .metadata.name) -}}
+{{- include "bleepstore.keepValue" (list "nameOverride, fullnameOverride" (trimSuffix "-headless" .metadata.name) (include "bleepstore.fullname" $) $empty) -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{/* Takes (list $ settings), with the running release's settings. A cold tier may be added or removed. */}}
+{{- define "bleepstore.checkSameFormat" -}}
+{{- $was := index . 1 -}}{{- $new := include "bleepstore.config" (index . 0) | fromYaml -}}
+{{- $why := "the server would not find the store's data, and would not start" -}}
+{{- if ne $was.metadata.engine "memory" -}}
+{{- include "bleepstore.keepValue" (list "metadata.engine" $was.metadata.engine $new.metadata.engine $why) -}}
+{{- if not (or (has $was.storage.backend (list "memory" "tiered")) (eq $new.storage.backend "tiered")) -}}
+{{- include "bleepstore.keepValue" (list "storage.backend" $was.storage.backend $new.storage.backend $why) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

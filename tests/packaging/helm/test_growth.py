@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from tests.packaging.helm.charts import with_values
+from tests.packaging.helm.installed import notes
 
 pytestmark = pytest.mark.ci
 
@@ -30,3 +33,16 @@ def test_a_conversion_keeps_the_claim_and_has_the_settings_of_the_server() -> No
 
 def test_a_cluster_is_redundant_unless_the_values_ask_for_one_pod() -> None:
     assert with_values(4, {"mode": "cluster"}).workload["spec"]["replicas"] == 3
+
+
+def test_a_release_that_gets_anothers_store_manages_its_keys() -> None:
+    def manager(name: str) -> str:
+        chart = with_values(4, {"fullnameOverride": name})
+        return str(json.loads(chart.one("ConfigMap", f"{name}-identities")["data"]["identities.json"])["manager"])
+
+    assert manager("old") == manager("new")
+
+
+def test_the_notes_of_one_pod_name_no_command_that_needs_three() -> None:
+    texts = [notes(4, None, f"--set=mode=cluster,replicas={count}") for count in (1, 3)]
+    assert [("status --wait" in each, "bleepstore-2" in each) for each in texts] == [(False, False), (True, True)]

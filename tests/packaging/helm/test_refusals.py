@@ -48,6 +48,8 @@ REASONED: list[tuple[dict[str, Any], str]] = [
     (CLUSTER | {"podDisruptionBudget.minAvailable": 1}, "only one pod of a cluster may be stopped"),
     (CLUSTER | {"metrics.port": 9301}, "metrics.port: the nodes of a cluster use the ports 9300 to 9302"),
     (AWS | CLUSTER, "set storage.tiered: true"),
+    ({"config.observability.audit_file": "/var/log/audit.log"}, "the pod cannot write to /var/log/audit.log"),
+    ({"config.observability.audit_file": "audit.log"}, "Use /data/audit.log"),
     (CLUSTER | {"storage.tiered": True}, "set storage.backend to the cold tier's service"),
     (TIERED | {"metadata.engine": "postgres"}, "cannot use metadata.engine: postgres"),
     (TIERED | {"config.storage.tiered.auto_rebuild": True}, "run `bleepstore tier rebuild`"),

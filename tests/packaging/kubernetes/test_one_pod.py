@@ -22,6 +22,10 @@ IMMUTABLE = (
     "persistence.accessModes={ReadWriteOncePod}",
     "podManagementPolicy=OrderedReady",
     "service.clusterIP=None",
+    "persistence.subPath=other",
+    "fullnameOverride=other",
+    "metadata.engine=local",
+    "storage.backend=sqlite",
 )
 ZERO_AN_INDEX = """
 import apsw
