@@ -13,6 +13,7 @@ from bleepstore.core.hooks import OriginAccess
 from bleepstore.core.store import Store
 from bleepstore.domain import acl as acls
 from bleepstore.domain.acl import Acl
+from bleepstore.domain.config.names import REPLICATION
 from bleepstore.domain.errors import AccessDenied, NoSuchVersion
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.tags import OBJECT_TAGS_MAX, validate_tags
@@ -79,7 +80,9 @@ def effective_acl(bucket: Bucket, version: Version) -> Acl:
 
 
 def put_acl(store: Store, bucket: Bucket, version: Version, new: Acl) -> None:
-    """Replace a version's ACL. The ETag and modification time do not change, and the same ACL needs no commit.
+    """Replace a version's ACL. The ETag and modification time do not change.
+
+    The same ACL needs no commit, except with replication: it must supersede a change that is on its way from the other site.
 
     Raises: AccessControlListNotSupported, AccessDenied (the ACL names another owner), InvalidArgument,
     MalformedACLError, NoSuchBucket.
@@ -88,7 +91,7 @@ def put_acl(store: Store, bucket: Bucket, version: Version, new: Acl) -> None:
     if new.owner_id != version.owner_id:
         raise AccessDenied("An ACL cannot change the owner.")
     check_grants(new, store.directory)
-    if new != effective_acl(bucket, version):
+    if new != effective_acl(bucket, version) or REPLICATION in bucket.documents:
         _change(store, version, VersionChange(acl=new), "acl")
 
 
