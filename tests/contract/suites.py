@@ -8,6 +8,18 @@ from __future__ import annotations
 
 import pytest
 
+from tests.contract.metadata.aging import AgingContract
+from tests.contract.metadata.annotations import AnnotationContract
+from tests.contract.metadata.appending import AppendContract
+from tests.contract.metadata.exchange import ExchangeContract
+from tests.contract.metadata.importing import ImportContract
+from tests.contract.metadata.locks import LockContract
+from tests.contract.metadata.quotas import QuotaContract
+from tests.contract.metadata.renaming import RenameContract
+from tests.contract.metadata.replicas import ReplicaContract
+from tests.contract.metadata.replication_states import ReplicationStateContract
+from tests.contract.metadata.reservations import ReservationContract
+
 # test_metadata_properties.py runs these in `make test`, with fewer examples.
 PROPERTIES = (
     "test_listings_equal_the_oracle_for_every_page_size",
@@ -47,7 +59,23 @@ def full_or_nightly(case: pytest.Function) -> str:
     return "nightly" if is_further_order or is_further_way else "full"
 
 
+# The engines of a family share the code of these features, which CI tests on `sqlite` and on `memory`.
+FEATURES = (
+    AgingContract,
+    AnnotationContract,
+    AppendContract,
+    ExchangeContract,
+    ImportContract,
+    LockContract,
+    QuotaContract,
+    RenameContract,
+    ReplicaContract,
+    ReplicationStateContract,
+    ReservationContract,
+)
+
+
 class CheapCasesInCi:
     @staticmethod
     def suite_of(case: pytest.Function) -> str | None:
-        return "ci" if is_cheap(case) else full_or_nightly(case)
+        return "ci" if is_cheap(case) and not is_in(case, *FEATURES) else full_or_nightly(case)

@@ -28,7 +28,7 @@ from tests.support.databases import Rqlite
 from tests.unit.core.idle.workers import SETTLE_S, CountingRig
 from tests.unit.metadata.engines.rqlite_scenes import Rig, node, rig  # noqa: F401 - fixtures
 
-pytestmark = pytest.mark.ci
+pytestmark = pytest.mark.full
 
 HOUR_S = 3_600
 LEASES = {"places", "sweep", "lifecycle", "heal:", "survey", "scrub:"}
