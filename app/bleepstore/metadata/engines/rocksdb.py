@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from bleepstore.config import Config
 
 INLINE_MAX_BYTES: Final = 131_072
-COMPACT_DELETES_MIN: Final = 1_000
+COMPACT_MIN_BYTES: Final = 2 << 20  # in bytes, because even a few keys can hold megabytes of inline objects
 TOKEN_BYTES: Final = 8
 WAIT_MAX_S: Final = 10.0  # how long a read waits for a sync, or a write for RocksDB's compaction to catch up
 STALL_PAUSE_S: Final = 0.001
@@ -180,12 +180,15 @@ class RocksKeyspace(GroupedKeyspace):
     def release_space(self) -> None:
         """Compact the database once about half of its keys have been deleted. RocksDB would wait for more writes."""
         number = self._database.property_int_value
-        if self._deletes >= max(COMPACT_DELETES_MIN, number("rocksdb.estimate-num-keys")):
-            # A compaction that runs out of space would make RocksDB refuse all writes.
-            needed_bytes = number("rocksdb.total-sst-files-size") + 2 * number("rocksdb.size-all-mem-tables")
-            if shutil.disk_usage(self._path).free > needed_bytes:
-                self._deletes = 0
-                self._database.compact_range(None, None)
+        if self._deletes < max(1, number("rocksdb.estimate-num-keys")):
+            return
+        tables_bytes, memory_bytes = number("rocksdb.total-sst-files-size"), number("rocksdb.size-all-mem-tables")
+        if tables_bytes + memory_bytes < COMPACT_MIN_BYTES:
+            return
+        # A compaction that runs out of space would make RocksDB refuse all writes.
+        if shutil.disk_usage(self._path).free > tables_bytes + 2 * memory_bytes:
+            self._deletes = 0
+            self._database.compact_range(None, None)
 
     def _apply(self, changes: Mapping[bytes, bytes | None]) -> None:
         """Write the changes without syncing them to disk.

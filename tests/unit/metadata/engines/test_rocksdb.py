@@ -18,7 +18,7 @@ from bleepstore.metadata.base import MetadataUnavailable, OutcomeUnknown
 from bleepstore.metadata.kv.keyspace import Batch, Keyspace
 from tests.conftest import StartServer
 from tests.support.components import require, require_python
-from tests.support.waiting import NEVER_S, PATIENCE_S, takes_at_least
+from tests.support.waiting import NEVER_S, PATIENCE_S, eventually, takes_at_least
 
 S = b"scope"
 WAIT_MAX_S = "bleepstore.metadata.engines.rocksdb.WAIT_MAX_S"
@@ -118,6 +118,33 @@ def test_a_damaged_table_is_an_error_and_not_a_short_listing(crashed: Path) -> N
             [keyspace.get(S, key) for key in KEYS]
         with pytest.raises(MetadataUnavailable):
             keyspace.get_many(S, KEYS)
+
+
+def table_and_log_bytes(folder: Path) -> int:
+    with suppress(FileNotFoundError):  # a compaction has just deleted a file
+        return sum(path.stat().st_size for path in folder.iterdir() if path.suffix in (".sst", ".log"))
+    return 1 << 30
+
+
+def test_a_compaction_in_the_middle_of_a_deletion_is_followed_by_one_for_the_rest(tmp_path: Path) -> None:
+    """The rest is only a few keys, but they take nearly all the space."""
+    small = [b"small%04d" % number for number in range(2_000)]
+    with closing(opened(tmp_path)) as keyspace:
+        keyspace.commit(S, Batch({}, dict.fromkeys(small, b"x") | {key: os.urandom(60_000) for key in KEYS}))
+        for deleted in (small, KEYS[1:]):
+            keyspace.commit(S, Batch({}, dict.fromkeys(deleted)))
+            keyspace.release_space()
+        assert eventually(lambda: table_and_log_bytes(tmp_path) < 200_000)
+        assert [key for key, _ in keyspace.scan(S, b"a", b"z", 1_000)] == KEYS[:1]
+
+
+@pytest.mark.parametrize(("size_bytes", "deletes"), [(100, 99), (60_000, 40)], ids=["small", "mostly in use"])
+def test_a_database_with_little_to_return_is_not_compacted(tmp_path: Path, size_bytes: int, deletes: int) -> None:
+    with closing(opened(tmp_path)) as keyspace:
+        keyspace.commit(S, Batch({}, {key: os.urandom(size_bytes) for key in KEYS}))
+        keyspace.commit(S, Batch({}, dict.fromkeys(KEYS[:deletes])))
+        keyspace.release_space()
+        assert not list(tmp_path.glob("*.sst"))
 
 
 @contextmanager
