@@ -41,6 +41,8 @@ class Origin:
     tags: bool = True  # the service is asked for each object's tags
     exclude: tuple[str, ...] = ()  # patterns of the names that are not served
     include_backups: bool = False  # this product's backup repositories and exports are served too
+    writable: bool = False  # clients' writes go through to it
+    gateway: bool = False  # each folder at its top is a writable bucket
 
     def __repr__(self) -> str:
         """Describe the origin for logs, without the sections that may contain secrets."""
@@ -83,7 +85,7 @@ def _origin(name: str, entry: object) -> Origin:
     kinds: dict[str, Kind[Any]] = {each.path: each.kind for each in walk(blank)}
     kinds |= {f"{each}.prefix": Text() for each in SERVICES}  # somebody else has chosen the keys
     kinds |= {"backend": Choice(tuple(_REQUIRED)), "path": FilePath(), "attach_as": Text(_bucket_name)}
-    kinds |= dict.fromkeys(("anonymous", "verify_etags", "tags", "include_backups"), Flag())
+    kinds |= dict.fromkeys(("anonymous", "verify_etags", "tags", "include_backups", "writable", "gateway"), Flag())
     values = values_of(name, entry, kinds | {"exclude": Patterns()})
     check_sections(name, values)
     _check_values(name, values)

@@ -1,15 +1,18 @@
-"""The interface through which the store reads an origin."""
+"""The interface through which the store reads an origin. writing.py has the one through which it writes."""
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Generator, Mapping, Sequence
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, Self
 
 from bleepstore.config.values.origins import Origin
 from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable
 from bleepstore.domain.types import Attributes, Checksum, Tags
+
+if TYPE_CHECKING:
+    from bleepstore.origins.sources.writing import Writer
 
 
 class OriginUnavailable(ServiceUnavailable):
@@ -52,6 +55,7 @@ class Description(NamedTuple):
     attributes: Attributes = Attributes()
     tags: Tags = ()
     checksum: Checksum | None = None  # of the whole object
+    exact_token: str = ""  # for a write's condition, if `entry.token` is not enough, as for a service's empty object
 
 
 class Source(ABC):
@@ -93,3 +97,29 @@ class Source(ABC):
 
         Raises: ObjectChanged, Unreadable. An iterator raises them before it yields its last chunk.
         """
+
+    def has_folder(self, key: str) -> bool:
+        """Return whether the key ends with a slash, and names a folder that is no object but can stand for one."""
+        return False
+
+    def can_hold(self, header: str, value: str) -> bool:
+        """Return whether a write sends a header, so that `describe` returns it unchanged. This does no I/O.
+
+        `header` is in lower case, such as "cache-control" or "x-amz-meta-colour". Only the row keeps the others.
+        """
+        return False
+
+    def can_hold_tags(self, tags: Tags) -> bool:
+        """Like `can_hold`, for a whole set of tags, which may be empty."""
+        return False
+
+    def writer(self, mark: str) -> Writer:
+        """Return a writer, without I/O. Call this only if the origin's settings make it writable (I19)."""
+        raise NotImplementedError
+
+    def below(self, settings: Origin, folder: str) -> Self:
+        """Return the source of a folder at the top, which shares this one's threads and connections. This does no I/O.
+
+        `settings` has the folder's own path or prefix.
+        """
+        raise NotImplementedError
