@@ -8,17 +8,11 @@ from __future__ import annotations
 
 import pytest
 
-from tests.contract.metadata.aging import AgingContract
-from tests.contract.metadata.annotations import AnnotationContract
-from tests.contract.metadata.appending import AppendContract
-from tests.contract.metadata.exchange import ExchangeContract
-from tests.contract.metadata.importing import ImportContract
-from tests.contract.metadata.locks import LockContract
-from tests.contract.metadata.quotas import QuotaContract
-from tests.contract.metadata.renaming import RenameContract
-from tests.contract.metadata.replicas import ReplicaContract
-from tests.contract.metadata.replication_states import ReplicationStateContract
-from tests.contract.metadata.reservations import ReservationContract
+from tests.contract.metadata.conditions import ConditionContract
+from tests.contract.metadata.durable import DurableContract
+from tests.contract.metadata.garbage import GarbageContract
+from tests.contract.metadata.publishing import PublishContract
+from tests.contract.metadata.removing import RemoveContract
 
 # test_metadata_properties.py runs these in `make test`, with fewer examples.
 PROPERTIES = (
@@ -59,23 +53,12 @@ def full_or_nightly(case: pytest.Function) -> str:
     return "nightly" if is_further_order or is_further_way else "full"
 
 
-# The engines of a family share the code of these features, which CI tests on `sqlite` and on `memory`.
-FEATURES = (
-    AgingContract,
-    AnnotationContract,
-    AppendContract,
-    ExchangeContract,
-    ImportContract,
-    LockContract,
-    QuotaContract,
-    RenameContract,
-    ReplicaContract,
-    ReplicationStateContract,
-    ReservationContract,
-)
+# CI runs these parts on database servers. The engines of a family share most of the other code, which CI tests on
+# `sqlite` and on `memory`.
+CORE = (PublishContract, ConditionContract, RemoveContract, GarbageContract, DurableContract)
 
 
 class CheapCasesInCi:
     @staticmethod
     def suite_of(case: pytest.Function) -> str | None:
-        return "ci" if is_cheap(case) and not is_in(case, *FEATURES) else full_or_nightly(case)
+        return "ci" if is_cheap(case) and is_in(case, *CORE) else full_or_nightly(case)

@@ -56,7 +56,7 @@ class TestSqliteWithCache(TestSqlite):
     def suite_of(case: pytest.Function) -> str | None:
         """Select for CI the tests that mostly look up cached data: buckets and objects."""
         looks_up = is_in(case, BucketContract, PublishContract, RemoveContract)
-        return "ci" if (looks_up and is_cheap(case)) or is_first_order(case) else "full"
+        return "ci" if looks_up and is_cheap(case) else "full"
 
     @pytest.fixture
     def engine(self, tmp_path: Path) -> Iterator[Engine]:

@@ -1,4 +1,4 @@
-"""Two ways to make a test with many cases cheaper: merge the cases, or leave most of them to `.ci/run`."""
+"""Ways to make a test with many cases cheaper: merge the cases, or leave most of them to a longer run."""
 
 from __future__ import annotations
 
@@ -44,3 +44,9 @@ def ci_except(cases: Collection[Any], *quick: Any) -> list[Any]:
     """Return the values of one parameter, all marked `ci` except those in `quick`."""
     assert all(each in cases for each in quick), f"{quick} are not all among the cases"
     return [each if each in quick else pytest.param(each, marks=pytest.mark.ci) for each in cases]
+
+
+def full_except(cases: Collection[Any], *kept: Any) -> list[Any]:
+    """Return the values of one parameter, all marked `full` except those in `kept`, which have only the test's marks."""
+    assert all(each in cases for each in kept), f"{kept} are not all among the cases"
+    return [each if each in kept else pytest.param(each, marks=pytest.mark.full) for each in cases]

@@ -107,7 +107,7 @@ def test_object_above_the_limit_of_copy_object_is_copied_in_parts(site):
     assert (copy["ContentLength"], copy["TagCount"]) == (81 * 64 << 20, 1)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_search_and_deletion_continue_over_several_steps(site, root):
     bucket, keys, archive = (
         site.bucket({"many": b"", "many0": b""}),

@@ -126,6 +126,7 @@ def test_a_time_can_be_pasted_from_mc(server, buckets, tmp_path, zone):
     )
 
 
+@pytest.mark.full
 def test_a_frozen_fork_is_shown_and_thawed_with_the_printed_command(server, buckets):
     bucket, then = damaged(server)
     out, _ = buckets("fork", f"s3://{bucket}/", "s3://frozen", "--at", then, "--read-only")

@@ -45,11 +45,13 @@ def test_a_time_needs_versioning(scene):
         assert scene.contents() == NEW
 
 
+@pytest.mark.full
 def test_deleting_back_to_before_the_bucket_says_what_would_go(scene):
     assert "--delete takes every key for" in scene.refusal("rewind", time="9w", delete=True)
     assert "every key that begins with 'a'" in scene.refusal("rewind", time="9w", delete=True, prefix="a")
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("kind", BOTH)
 def test_later_writes_without_versioning_cause_a_warning(scene, kind):
     scene.s3.put_bucket_versioning(Bucket=scene.bucket, VersioningConfiguration={"Status": "Suspended"})
@@ -63,6 +65,7 @@ def test_later_writes_without_versioning_cause_a_warning(scene, kind):
     assert scene.run(kind, time=moment())["warnings"] == []
 
 
+@pytest.mark.full
 def test_only_rules_that_can_have_reached_the_time_are_gaps(scene):
     scene.set_lifecycle(Filter={"Prefix": "sec"}, NoncurrentVersionExpiration={"NoncurrentDays": 3})
     early = {"time": "5d", "trust_replica_times": True}  # which allows a time before the bucket's creation
@@ -74,6 +77,7 @@ def test_only_rules_that_can_have_reached_the_time_are_gaps(scene):
     assert "rule 'tidy' will delete more" in scene.run("rewind")["warnings"][0]
 
 
+@pytest.mark.full
 def test_a_disabled_rule_may_have_left_gaps_but_will_delete_nothing(scene):
     scene.set_lifecycle(Status="Disabled", NoncurrentVersionExpiration={"NoncurrentDays": 3})
     for kind in BOTH:
@@ -81,6 +85,7 @@ def test_a_disabled_rule_may_have_left_gaps_but_will_delete_nothing(scene):
     assert scene.run("rewind")["warnings"] == []
 
 
+@pytest.mark.full
 def test_a_fork_needs_a_new_and_valid_name(scene):
     assert "already exists" in scene.refusal("fork", target=scene.bucket)
     for name in ("UPPER", "a", "a/b", "x" * 64):
@@ -90,6 +95,7 @@ def test_a_fork_needs_a_new_and_valid_name(scene):
     assert scene.contents(scene.fork) == {}
 
 
+@pytest.mark.full
 def test_only_unfinished_forks_are_discarded(scene):
     scene.run("fork")
     for path, why in ((f"{scene.bucket}/discard", "not a fork"), (f"{scene.fork}/discard", "has finished")):
@@ -97,6 +103,7 @@ def test_only_unfinished_forks_are_discarded(scene):
     assert (scene.contents(), scene.contents(scene.fork)) == (NEW, OLD)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("kind", "whose", "limit", "needed"),
     [
@@ -130,6 +137,7 @@ def test_a_bucket_with_an_origin_must_be_detached(scene):
     assert scene.contents(scene.fork) == OLD
 
 
+@pytest.mark.full
 def test_a_backdated_replica_counts_only_if_it_is_trusted(scene):
     headers = {
         "x-minio-source-replication-request": "true",

@@ -9,7 +9,7 @@ from tests.api.admin.api import Admin
 from tests.api.admin.callers import IAM_ARN, allow, deny, done, element, new_name, text
 from tests.api.history.scene import CARL, NEW, OLD, JobsOf, Scene, moment, serving
 from tests.api.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
-from tests.support.cases import ci_except
+from tests.support.cases import full_except
 from tests.support.servers import boto_client
 from tests.support.signing import Keys
 
@@ -65,7 +65,7 @@ WRITES = {
 
 
 @pytest.mark.parametrize("where", ["identity", pytest.param("bucket", marks=pytest.mark.full)])
-@pytest.mark.parametrize("name", ci_except(READS | WRITES, "existing tag", "key"))
+@pytest.mark.parametrize("name", full_except(READS | WRITES, "existing tag", "key"))
 def test_a_denied_key_stops_the_job_or_is_left_out(unchanged_server, name, where):
     scene, (statement, properties) = Scene(unchanged_server), (READS | WRITES)[name]
     root, user = scene.bad_day(**properties).root, scene.root.user(ALL)
@@ -226,7 +226,9 @@ def assert_private(scene, creator, readers, strangers):
     assert {each.s3("GET", f"{fork}/secret").body for each in strangers} == {b"old"}
 
 
-@pytest.mark.parametrize("who", ci_except(["root", "root's key", "user", "key", "session", "role", "federated"], "key"))
+@pytest.mark.parametrize(
+    "who", full_except(["root", "root's key", "user", "key", "session", "role", "federated"], "key")
+)
 def test_a_fork_admits_only_its_creator_and_root(scene, who):
     root, limits = scene.bad_day().root, (ALL, deny("s3:*", f"{scene.arn}/*"))
     user, third, role = root.user(ALL), root.user(*limits), root.role(ALL)

@@ -50,6 +50,7 @@ def test_a_stranger_gets_sums_without_names_on_every_path(start_server):
     assert NAME in page(f"{server.endpoint}/minio/v2/metrics/bucket", token)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("way", ["token", "listener", "public", "minio"])
 def test_names_are_shown_where_the_operator_has_asked_for_them(start_server, way):
     port = free_port()
@@ -64,6 +65,7 @@ def test_names_are_shown_where_the_operator_has_asked_for_them(start_server, way
         assert 'bucket="customer-a"' in page(url + path, "the-token" if way == "token" else "")
 
 
+@pytest.mark.full
 def test_public_metrics_still_need_a_configured_token(start_server):
     server = start_server(*WITH_NAMES, "--observability.metrics_token", "the-token")
     assert requests.get(f"{server.endpoint}/metrics", timeout=PATIENCE_S).status_code == 401

@@ -80,6 +80,7 @@ def test_adopted_objects_are_roots_alone(start_server):
     assert_roots_alone(server, bucket, key)
 
 
+@pytest.mark.full
 def test_a_state_file_that_omits_the_policy_does_not_prune_it(start_server):
     server = start_server(environ=administered(**ENVIRON))
     bucket, key = adopted(server)
@@ -89,6 +90,7 @@ def test_a_state_file_that_omits_the_policy_does_not_prune_it(start_server):
     assert_roots_alone(server, bucket, key)
 
 
+@pytest.mark.full
 def test_only_a_bucket_that_still_has_the_protection_is_reused(start_server):
     server = start_server(environ=ENVIRON)
     server.client().create_bucket(Bucket="lost-and-found")
@@ -97,6 +99,7 @@ def test_only_a_bucket_that_still_has_the_protection_is_reused(start_server):
     assert adopted(server)[0] == "lost-and-found-3"
 
 
+@pytest.mark.full
 def test_a_salvaged_bucket_whose_owner_is_lost_is_roots_alone(start_server):
     server = start_server(environ=ENVIRON)
     tenant = tenant_of(server)

@@ -186,7 +186,7 @@ def test_a_short_form_removes_nothing(server, admin, short, pruned):
     assert [each for each in changes if "changed" in each] == pruned
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("entry", "reason"),
     [

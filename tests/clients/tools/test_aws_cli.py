@@ -17,13 +17,12 @@ from tests.clients.tools.scenarios import (
     SCENARIOS,
     Refused,
     Scenario,
-    deletion_of_many,
     objects,
 )
 from tests.support.servers import RunningServer
 from tests.support.waiting import NEVER_S, PATIENCE_S
 
-IN_CI = (objects, deletion_of_many)  # only a few scenarios, because each call is a process
+IN_CI = (objects,)  # only one scenario, because each call is a process
 
 
 @pytest.fixture
@@ -50,7 +49,6 @@ def listed(aws: AwsCli, *arguments: str) -> list[str]:
     return [line.split(maxsplit=3)[-1] for line in aws.run("s3", "ls", *arguments).decode().splitlines()]
 
 
-@pytest.mark.ci
 def test_buckets_are_created_listed_and_removed(aws: AwsCli, bucket: str) -> None:
     name = f"{bucket}-own"
     assert b"make_bucket" in aws.run("s3", "mb", f"s3://{name}")
@@ -79,7 +77,6 @@ def test_files_are_uploaded_downloaded_and_copied_server_side(aws: AwsCli, bucke
         aws.run("s3", "cp", f"s3://{bucket}/copy", "received")
 
 
-@pytest.mark.ci
 def test_cp_streams_from_stdin_and_to_stdout(aws: AwsCli, bucket: str) -> None:
     body = secrets.token_bytes(9 * 1024 * 1024)  # two parts
     aws.run("s3", "cp", "-", f"s3://{bucket}/k", stdin=body)
@@ -119,7 +116,6 @@ def configured(home: Path, setting: str) -> dict[str, str]:
     return {"AWS_CONFIG_FILE": str(home / "config")}
 
 
-@pytest.mark.ci
 def test_presigned_urls(aws: AwsCli, bucket: str, tmp_path: Path) -> None:
     aws.run("s3", "cp", "-", f"s3://{bucket}/{ODD_KEY}", stdin=b"x")
     # Version 1 of the CLI would choose the oldest signature version.

@@ -139,9 +139,7 @@ def downloaders(server, home):
     }
 
 
-@pytest.mark.parametrize(
-    "backend", [pytest.param("local", marks=pytest.mark.ci), "sqlite", "erasure", "hot", "cold", "aws", "gcp", "azure"]
-)
+@pytest.mark.parametrize("backend", ["local", "sqlite", "erasure", "hot", "cold", "aws", "gcp", "azure"])
 def test_clients_get_the_right_bytes_or_an_error(start_server, tmp_path, backend):
     dice, is_tiered = random.Random(backend), backend in ("hot", "cold")
     with storages.running("tiered" if is_tiered else backend, tmp_path) as environ:

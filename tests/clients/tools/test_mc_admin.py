@@ -18,8 +18,6 @@ from tests.clients.tools.mc import Mc, mc_and_server
 from tests.support.servers import boto_client
 from tests.support.waiting import PATIENCE_S
 
-pytestmark = pytest.mark.ci
-
 METRICS_TOKEN = "token-of-the-metrics-0123"
 
 
@@ -62,6 +60,7 @@ def refusal(mc: Mc, access_key: str, secret_key: str) -> str:
     return ""
 
 
+@pytest.mark.ci
 def test_a_user_is_added_disabled_enabled_and_removed(mc: Mc) -> None:
     mc("admin", "user", "add", "b", "ann", "ann-secret-1")
     assert refusal(mc, "ann", "ann-secret-1") == "AccessDenied"
@@ -120,6 +119,7 @@ def test_invalid_user_names_and_secrets_are_rejected_with_the_reason(mc: Mc, nam
     assert said in refused(mc, "admin", "user", "add", "b", name, secret)
 
 
+@pytest.mark.ci
 def test_policies_decide_what_users_and_groups_may_do(mc: Mc, policy: Path) -> None:
     mc("mb", "--ignore-existing", "b/mine", "b/others")
     mc("admin", "user", "add", "b", "bob", "bob-secret-1")
@@ -283,6 +283,7 @@ def test_quotas(mc: Mc) -> None:
     assert "NoSuchBucket" in refused(mc, "quota", "info", f"b/{bucket}-absent")
 
 
+@pytest.mark.ci
 def test_admin_info_reports_usage_state_and_version(mc: Mc, policy: Path) -> None:
     bucket = mc.bucket()
     mc("cp", str(policy), f"b/{bucket}/a")

@@ -20,8 +20,6 @@ from tests import ROOT
 from tests.support.components import require_mc
 from tests.support.servers import RunningServer
 
-pytestmark = pytest.mark.ci
-
 FILES = ROOT / "tests/packaging/image/minio"
 WAIT_MAX_S = 120
 
@@ -61,7 +59,12 @@ def run_service(service: dict[str, Any], server: RunningServer, home: Path, comm
 
 
 @pytest.mark.parametrize(
-    ("file", "setup"), [("docker-compose", "createbuckets"), ("users", "setup"), ("access-keys", "setup")]
+    ("file", "setup"),
+    [
+        pytest.param("docker-compose", "createbuckets", marks=pytest.mark.ci),
+        ("users", "setup"),
+        ("access-keys", "setup"),
+    ],
 )
 def test_a_compose_files_script_prepares_the_server(tmp_path: Path, file: str, setup: str) -> None:
     """The script runs twice, as on a second `docker compose up`.

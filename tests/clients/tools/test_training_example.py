@@ -46,7 +46,6 @@ def python(*arguments: str) -> str:
     return subprocess.check_output([sys.executable, *arguments], cwd=ROOT, text=True)
 
 
-@pytest.mark.ci
 def test_a_resumed_job_ends_with_the_same_model_as_an_uninterrupted_one(training: Any) -> None:
     python(*TRAIN[0])
     assert python(*TRAIN[1]).startswith("resuming after step 50\n")

@@ -111,7 +111,6 @@ def release(tmp_path: Path) -> Iterator[StatefulSet]:
         pod.kill9()
 
 
-@pytest.mark.ci
 def test_three_pods_survive_the_loss_of_one_and_are_alive_without_a_quorum(release: StatefulSet) -> None:
     """C-15."""
     release.scale(rendered(4, "cluster"))

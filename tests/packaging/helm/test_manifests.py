@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from tests.packaging.helm.charts import CHART, KUBERNETES, MAJORS, VALUE_SETS, VALUES, Manifest, helm, rendered
+from tests.support.cases import full_except
 from tests.support.components import require_python
 
 OLDEST = (1, 28)
@@ -48,7 +49,7 @@ def test_there_are_enough_value_sets() -> None:
 
 @pytest.mark.ci
 @pytest.mark.parametrize("major", MAJORS)
-@pytest.mark.parametrize("values", VALUE_SETS)
+@pytest.mark.parametrize("values", full_except(VALUE_SETS, "default", "cluster"))
 def test_helm_lint_reports_no_warnings_or_errors(major: int, values: str) -> None:
     said = helm(
         major, "lint", "--strict", str(CHART), "--kube-version", KUBERNETES, "--values", str(VALUES / f"{values}.yaml")
@@ -112,7 +113,7 @@ def test_the_validator_rejects_an_unknown_field(validator: Any) -> None:
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("values", VALUE_SETS)
+@pytest.mark.parametrize("values", full_except(VALUE_SETS, "default", "cluster"))
 def test_helm_3_and_4_render_the_same_manifests(values: str) -> None:
     three, four = (rendered(major, values).manifests for major in MAJORS)
     assert [without_random(each) for each in three] == [without_random(each) for each in four]

@@ -8,11 +8,12 @@ import pytest
 
 from tests.packaging.helm.charts import MAJORS, NAMESPACE, VALUE_SETS, rendered
 from tests.packaging.helm.installed import notes
+from tests.support.cases import full_except
 
 pytestmark = pytest.mark.ci
 
 
-@pytest.mark.parametrize("values", VALUE_SETS)
+@pytest.mark.parametrize("values", full_except(VALUE_SETS, "default", "cluster", "embedded-tls"))
 def test_commands_in_the_notes_refer_to_the_rendered_service_and_secret(values: str) -> None:
     text = notes(4, values)
     chart = rendered(4, values)

@@ -11,6 +11,7 @@ import yaml
 
 from bleepstore.version import __version__
 from tests.packaging.helm.charts import CHART, KUBERNETES, MAJORS, ROOT, helm, rendered, with_values
+from tests.support.cases import full_except
 
 pytestmark = pytest.mark.ci
 
@@ -24,7 +25,7 @@ def installs(readme: Path) -> list[list[str]]:
     return [shlex.split(line)[2:] for line in lines if line.startswith("helm install ")]
 
 
-@pytest.mark.parametrize("major", MAJORS)
+@pytest.mark.parametrize("major", full_except(MAJORS, 4))
 @pytest.mark.parametrize("readme", PAGES, ids=lambda path: path.parent.name)
 def test_install_lines_render(readme: Path, major: int) -> None:
     lines = installs(readme)
@@ -52,7 +53,7 @@ EXAMPLES = {
 }
 
 
-@pytest.mark.parametrize("major", MAJORS)
+@pytest.mark.parametrize("major", full_except(MAJORS, 4))
 @pytest.mark.parametrize("section", EXAMPLES)
 def test_values_of_examples_render(section: str, major: int) -> None:
     text = (ROOT / "docs/start/kubernetes.md").read_text().partition(f"## {section}\n")[2]

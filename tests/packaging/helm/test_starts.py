@@ -15,12 +15,13 @@ from tests.packaging.helm.charts import VALUE_SETS, rendered
 from tests.packaging.helm.conftest import SECRETS, boxed
 from tests.packaging.helm.installed import get, keys_of
 from tests.packaging.helm.pods import image_entrypoint, image_environment
+from tests.support.cases import full_except
 from tests.support.components import require_python
 from tests.support.servers import boto_client
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("values", VALUE_SETS)
+@pytest.mark.parametrize("values", full_except(VALUE_SETS, "cluster", "embedded-extras", "gateway-aws"))
 def test_the_server_accepts_the_configuration(
     values: str, tmp_path: Path, secrets: dict[str, dict[str, str]], plugin: Path
 ) -> None:

@@ -212,7 +212,7 @@ TIMED = ([0.82, 0.94, 1.0], [1.14, 0.94, 1.12])
 @pytest.mark.parametrize(
     ("place", "backup_kills", "restore_kills"),
     [
-        pytest.param("folder", *CHOSEN, marks=pytest.mark.ci, id="folder-chosen"),
+        pytest.param("folder", *CHOSEN, id="folder-chosen"),
         pytest.param("folder", *TIMED, marks=nightly, id="folder"),
         pytest.param("bleepstore", *TIMED, marks=nightly, id="bleepstore"),
         pytest.param("moto", *TIMED, marks=nightly, id="moto"),
@@ -281,7 +281,6 @@ def test_backup_and_restore_failures_name_the_problem(start_server: StartServer,
         assert "without 1 damaged" in command.run("restore", folder, *flags, data=tmp_path / "new", status=1)
 
 
-@pytest.mark.ci
 def test_metadata_only_restore_does_not_cause_newer_blobs_to_be_deleted(
     start_server: StartServer, tmp_path: Path
 ) -> None:

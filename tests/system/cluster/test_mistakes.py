@@ -131,7 +131,6 @@ def test_a_lost_or_emptied_raft_directory(formed: Cluster, tmp_path: Path) -> No
     third.start(wait=False).wait_for("refused", "is older than node.json")
 
 
-@pytest.mark.ci
 def test_a_node_restored_from_a_snapshot_does_not_vote(formed: Cluster, tmp_path: Path) -> None:
     first, second, third = formed.nodes
     _snapshot(formed, tmp_path, third)

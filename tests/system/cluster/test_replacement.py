@@ -26,7 +26,6 @@ from tests.system.cluster.operating import (
 pytestmark = pytest.mark.timeout(900)
 
 
-@pytest.mark.ci
 def test_a_wiped_node_is_replaced_and_loses_nothing(filled: Filled) -> None:
     """C-11. Without the `replace`, or with a healer that skips new disks, the node has no copies."""
     first, _, third = filled.nodes

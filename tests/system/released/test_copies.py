@@ -45,6 +45,7 @@ def assert_whole(server: StoreServer) -> None:
     command(server, "scrub", *CONFIG)
 
 
+@pytest.mark.full
 def test_ranges_of_a_released_store_are_served_before_and_after_a_restart(tmp_path: Path) -> None:
     with restored(NAME, tmp_path) as server:
         assert_ranges(server.start().client())

@@ -25,7 +25,12 @@ IN_MEMORY = "are in the memory of the server process"  # why commands refuse a s
 SINGLE_PROCESS = ("schema5-memory", "lines1-local", "rocksdb1-local")  # no command can run beside their server
 QUICK = "schema8-v0.4-local"  # the store that `make test` opens
 READ_WHOLE = ("schema5-local", QUICK)  # in the other stores, only the scrub reads all of the similar objects
-SIMILAR = ("schema5-memory", "schema8-v0.3-local", "schema8-v0.6-erasure")  # CI opens other stores of their schemas
+# CI opens these stores in other tests, or other stores of their formats.
+SIMILAR = (
+    "schema5-local", "schema5-memory", "schema8-local", "schema8-v0.3-local", "schema8-v0.6-erasure", "schema8-v0.28-local"
+)  # fmt: skip
+# CI checks the identities of the oldest and the newest SQLite store, and of one key-value store.
+IDENTITIES_IN_CI = ("schema8-local", "schema8-v0.36-erasure", "rocksdb1-local")
 ERASURE = "schema8-v0.6-erasure"  # three disks with the code 2+1; the third was away when the last blob was written
 PACKED = "schema8-v0.36-erasure"  # the same, with small fragments in packs
 
@@ -83,7 +88,14 @@ def test_a_sweep_deletes_nothing_that_a_released_store_needs(name: str, tmp_path
 
 
 @pytest.mark.parametrize(
-    "name", [pytest.param(name, marks=_marks(name)) for name in NAMES if name not in WITHOUT_IDENTITIES]
+    "name",
+    [
+        name
+        if name == QUICK
+        else pytest.param(name, marks=pytest.mark.ci if name in IDENTITIES_IN_CI else pytest.mark.full)
+        for name in NAMES
+        if name not in WITHOUT_IDENTITIES
+    ],
 )
 def test_keys_policies_and_quotas_of_a_released_store_still_apply(name: str, tmp_path: Path) -> None:
     with restored(name, tmp_path) as server:

@@ -64,7 +64,7 @@ def survived(layout: Layout, *, has_raft: bool) -> set[tuple[str, str, int]]:
     return found
 
 
-@pytest.mark.parametrize("disks_each", [1, pytest.param(2, marks=pytest.mark.ci)])
+@pytest.mark.parametrize("disks_each", [1, pytest.param(2, marks=pytest.mark.full)])
 @pytest.mark.parametrize(
     ("places", "with_rqlite", "with_postgres"),
     [  # the code, and the numbers of nodes and of zones whose loss reads survive

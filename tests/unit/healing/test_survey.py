@@ -88,7 +88,7 @@ def test_a_read_reports_a_fragment_at_a_wrong_position(new_rig, is_readable) -> 
     wait_until(lambda: rig.pending(ref), "the report")
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_blob_that_does_not_fit_on_its_disk_stops_no_other(new_rig, monkeypatch) -> None:
     rig = new_rig(2, 1)
     large, small = rig.put(200_000, set_number=1), rig.put(set_number=2)
@@ -273,7 +273,7 @@ def test_a_disk_that_is_lost_before_the_first_survey_is_named_until_the_operator
     assert (rig.is_in_place(ref), rig.status().is_healthy) == (True, True)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_abandoning_the_last_missing_disks_lets_the_pool_become_healthy(new_rig) -> None:
     rig = new_rig(1, 1, 4)
     rig.arrange(0, 1)

@@ -66,7 +66,7 @@ def test_a_backend_and_an_engine_can_be_combined() -> None:
     assert group.marks == f"({EACH_STORE}) and {USUAL} and not needs_sqlite and not beside_the_server"
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize("name", ["units", "on-metadata-mysql"])
 def test_an_unknown_group_is_rejected_with_the_list_of_groups(name: str) -> None:
     done = run(name)

@@ -22,7 +22,7 @@ from bleepstore.config.sources.readers import SECRET_FILES
 from bleepstore.server.certificate import Certificate, check_certificate
 from bleepstore.util.text_files import SECRET_MAX_BYTES, TEXT_MAX_BYTES, read_secret
 from tests.contract.metadata.importing import BRANCHED, appended
-from tests.support.cases import for_each
+from tests.support.cases import for_each, full_except
 from tests.support.components import require_python
 from tests.support.saved_as import ENCODED, WAYS, saved_as
 from tests.system.server.certificates import self_signed
@@ -104,7 +104,7 @@ def test_a_certificate_in_any_saved_form_loads_in_a_worker_and_on_reload(tmp_pat
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("way", full_except(WAYS, "pipe"))
 def test_a_google_service_account_is_read_in_any_saved_form(tmp_path: Path, way: str) -> None:
     accounts = require_python("bleepstore.config.values.gcp_accounts", "google-auth")
     key = self_signed(tmp_path).read_text().partition("-----BEGIN CERTIFICATE")[0]

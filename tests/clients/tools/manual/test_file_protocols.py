@@ -8,15 +8,11 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-import pytest
-
 from tests.clients.tools.manual.reader import reading
 from tests.support.components import require
 from tests.support.iam_users import iam_of, new_user
 from tests.support.ports import free_port
 from tests.support.waiting import wait_until
-
-pytestmark = pytest.mark.ci
 
 PRINTED_PORTS = {"sftp": 2022, "http": 8080, "ftp": 2121}
 

@@ -22,8 +22,6 @@ from tests.support.plain_http import ask, status
 from tests.support.servers import ACCESS_KEY, SECRET_KEY, boto_client
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.ci
-
 DENIED = (403, "AccessDenied")
 LARGE = b"not inline" * 20_000
 
@@ -53,6 +51,7 @@ def content(s3: Any, bucket: str, key: str, **version: str) -> bytes:
     return body
 
 
+@pytest.mark.ci
 def test_the_quick_start(reader: Reader, s3: Any) -> None:
     reader.follow("presign")
     reader.follow("admin buckets")

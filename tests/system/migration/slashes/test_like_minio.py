@@ -10,6 +10,7 @@ from urllib.parse import quote
 import pytest
 
 from tests.api.s3 import forms, raw, tars
+from tests.support.cases import full_except
 from tests.support.iam_users import policy
 from tests.support.origins import keys_in
 from tests.system.migration.slashes.stores import DOMAIN, REFUSED, new_bucket
@@ -159,7 +160,7 @@ PLACES = {
 }
 
 
-@pytest.mark.parametrize("place", PLACES, ids=lambda place: place.__name__)
+@pytest.mark.parametrize("place", full_except(PLACES, in_the_path, under_policies), ids=lambda place: place.__name__)
 def test_slashes_mean_what_they_mean_to_minio(ours, theirs, place):
     def observed(server):
         s3 = server.client(request_checksum_calculation="when_required")

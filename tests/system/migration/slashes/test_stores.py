@@ -74,7 +74,6 @@ def test_a_store_on_several_drives_has_the_rule(tmp_path):
         assert trims(s3)
 
 
-@pytest.mark.ci
 def test_a_take_over_has_the_rule(tmp_path):
     with client_of(OnVolume(sample.unpack(tmp_path / "volume"))) as s3:
         assert read(s3, "objects", "/public/a") == b"public/a"

@@ -77,7 +77,7 @@ class WithDatabase(RunningServer):
         super().kill9()
 
 
-@pytest.mark.parametrize("kind", [Redis, pytest.param(Postgres, marks=pytest.mark.ci), Rqlite])
+@pytest.mark.parametrize("kind", [Redis, Postgres, Rqlite])
 def test_killing_the_database_and_the_server_loses_and_corrupts_nothing(tmp_path: Path, kind: type[Database]) -> None:
     (tmp_path / "database").mkdir()
     with kind.running(tmp_path / "database") as database:

@@ -15,7 +15,8 @@ from tests.system.reliability.models.model_checks import compare
 @pytest.mark.parametrize(
     ("runs", "steps"),
     [
-        pytest.param(18, 40, marks=pytest.mark.ci),
+        pytest.param(5, 40, marks=pytest.mark.ci),
+        (18, 40),
         pytest.param(300, 50, marks=[pytest.mark.nightly, pytest.mark.timeout(7_200)]),
     ],
 )

@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import StartServer
+from tests.support.cases import full_except
 from tests.support.commands import command
 from tests.support.disks import mount_tmpfs, unmount
 from tests.support.servers import ServerDied
@@ -29,7 +30,7 @@ NOT_INLINE = {"BLEEPSTORE_STORAGE_INLINE_MAX_BYTES": "2000"}
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("backend", ["local", "sqlite"])
+@pytest.mark.parametrize("backend", full_except(["local", "sqlite"], "local"))
 def test_a_disk_that_gets_full_loses_nothing(disk: Path, start_server: StartServer, backend: str) -> None:
     """R-11, shortened. Background work is off, because its commit could free the ballast while the disk fills."""
     fill_again_and_again(disk, partial(start_server, module=INSTRUMENTED, environ=NO_BACKGROUND), backend, (0, 2))
@@ -42,8 +43,10 @@ def test_a_disk_that_gets_full_at_any_write_loses_nothing(disk: Path, start_serv
     fill_again_and_again(disk, start_server, backend, range(PAGES_FREE_MAX))
 
 
-@pytest.mark.ci
-@pytest.mark.parametrize(("engine", "backend"), [("sqlite", "local"), ("sqlite", "sqlite"), ("rocksdb", "local")])
+@pytest.mark.parametrize(
+    ("engine", "backend"),
+    [pytest.param("sqlite", "local", marks=pytest.mark.ci), ("sqlite", "sqlite"), ("rocksdb", "local")],
+)
 def test_a_stopped_store_opens_on_a_full_disk_again_and_again(
     disk: Path, start_server: StartServer, engine: str, backend: str
 ) -> None:
@@ -66,7 +69,6 @@ def test_a_stopped_store_opens_on_a_full_disk_again_and_again(
     assert {key: client.read(key) for key in client.held} == client.held
 
 
-@pytest.mark.ci
 def test_blobs_in_sqlite_are_served_after_their_own_disk_has_filled(disk: Path, start_server: StartServer) -> None:
     """R-11: the metadata's ballast is on another disk."""
     blobs = {"BLEEPSTORE_STORAGE_BACKEND": "sqlite", "BLEEPSTORE_STORAGE_SQLITE_PATH": str(disk / "objects.db")}
@@ -81,7 +83,6 @@ def test_blobs_in_sqlite_are_served_after_their_own_disk_has_filled(disk: Path, 
             client.delete()
 
 
-@pytest.mark.ci
 def test_a_start_without_any_reserved_space_names_the_full_disk(disk: Path, start_server: StartServer) -> None:
     server = start_server(data_dir=disk / "data")
     assert server.terminate() == 0

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.cases import full_except
 from tests.system.reliability.power.disk import Disk
 from tests.system.reliability.power.load import INLINE_MAX_BYTES, Ledger, load, make_buckets
 from tests.system.reliability.power.recording import RecordedServer
@@ -76,7 +77,7 @@ def sweeps(server: RecordedServer) -> int:
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("backend", ["local", "sqlite"])
+@pytest.mark.parametrize("backend", full_except(["local", "sqlite"], "local"))
 def test_power_cuts_lose_no_acknowledged_change(backend: str, folder: Path) -> None:
     """R-06, shortened."""
     findings = power_cuts(Plan(60, 32, backend=backend), folder)

@@ -79,7 +79,7 @@ def assert_serves(server: RunningServer, objects: dict[str, bytes]) -> None:
         assert s3.get_object(Bucket=BUCKET, Key=key)["Body"].read() == body
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_after_a_wiped_disk_is_replaced_two_other_disks_can_be_lost(start_server: StartServer, tmp_path: Path) -> None:
     """Without the replacement, the last step leaves three of the four fragments that a read needs."""
     disks = Disks(tmp_path, 6, is_created=False)

@@ -13,7 +13,7 @@ import pytest
 
 from tests.api.security.auth_matrix import Scene
 from tests.api.security.fuzz import Fuzzer
-from tests.support.cases import ci_except
+from tests.support.cases import ci_except, full_except
 from tests.support.servers import RunningServer
 from tests.system.server.certificates import self_signed
 from tests.system.server.fast_path.way_checks import AGAIN, FLAGS, STALL_TIMEOUT, assert_no_differences, check_repeated
@@ -62,7 +62,7 @@ def test_fast_and_wsgi_paths_return_the_same_responses(ways: Ways, group: str) -
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("group", ["reads", "writes", "callers"])
+@pytest.mark.parametrize("group", full_except(["reads", "writes", "callers"], "callers"))
 def test_fast_and_wsgi_paths_agree_on_pipelined_requests(ways: Ways, group: str) -> None:
     """Requests for both paths are pipelined, so the server has received more of them than it has served."""
     wires = [case.steps[0] for case in cases_of(group) if not case.ends]

@@ -12,7 +12,7 @@ from botocore.auth import S3SigV4QueryAuth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from tests.support.cases import ci_except
+from tests.support.cases import full_except
 from tests.support.waiting import eventually
 from tests.system.server.flask_app.programs import events, send
 
@@ -53,7 +53,7 @@ def object_requests(server):
 ALL = ["PUT", *["GET"] * 5, "DELETE"]
 
 
-@pytest.mark.parametrize("way", ci_except(WAYS, "function"))
+@pytest.mark.parametrize("way", full_except(WAYS, "function"))
 def test_middleware_and_hooks_see_every_request_and_the_log_says_so_once(embed, way):
     server = embed(WAYS[way], workers=2)
     assert object_requests(server) == ALL
@@ -84,7 +84,7 @@ def test_a_hook_on_copies_leaves_other_requests_on_the_fast_path_but_sees_a_pres
     assert server.client().list_objects_v2(Bucket="photos")["KeyCount"] == 1
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_an_own_route_alone_disables_nothing_and_a_late_signal_is_honoured(embed):
     late = f"lambda: flask.request_started.connect(lambda _: {SEE}, weak=False) and 'connected'"
     server = embed(
@@ -97,7 +97,8 @@ def test_an_own_route_alone_disables_nothing_and_a_late_signal_is_honoured(embed
     assert len(events(server, "fast_path.disabled")) == 1
 
 
-@pytest.mark.parametrize("way", ci_except(["function", "blueprint"]))
+@pytest.mark.ci
+@pytest.mark.parametrize("way", full_except(["function", "blueprint"], "function"))
 def test_a_reload_keeps_middleware_and_hooks_and_applies_the_new_settings(embed, tmp_path, way):
     settings = tmp_path / "settings.yaml"
     settings.write_text("{}")

@@ -45,6 +45,7 @@ def read_from_office(server, headers):
 FORWARDED = {"X-Forwarded-For": "192.0.2.7", "X-Forwarded-Proto": "https"}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("target", ["app", "app.wsgi_app"])
 def test_proxy_fix_gives_the_address_scheme_and_host_to_policies_and_signatures(embed, target):
     server = embed(f"{PROXY_FIX}{target} = ProxyFix({target}, x_host=1, x_port=1)")
@@ -61,6 +62,7 @@ def test_forwarded_headers_are_ignored_without_proxy_fix(embed):
     assert set(server.seen()) == {("127.0.0.1", "http")}
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("has_own_directory", [False, True])
 def test_prometheus_metrics_count_all_workers_by_endpoint_behind_the_token(embed, tmp_path, has_own_directory):
     code = """
@@ -95,6 +97,7 @@ def test_prometheus_metrics_count_all_workers_by_endpoint_behind_the_token(embed
     assert total("bleepstore_s3_operations_total", operation="ListBuckets") == count
 
 
+@pytest.mark.full
 def test_opentelemetry_records_a_span_for_each_request(embed):
     require_python("opentelemetry.instrumentation.flask", "opentelemetry-instrumentation-flask")
     server = embed("""
@@ -120,6 +123,7 @@ def test_opentelemetry_records_a_span_for_each_request(embed):
     ]
 
 
+@pytest.mark.full
 def test_flask_routes_lists_every_operation_but_flask_run_is_refused(tmp_path):
     environ = {"BLEEPSTORE_DATA_DIR": str(tmp_path / "data")}
     done = subprocess.run(
@@ -161,6 +165,7 @@ def test_the_example_runs_in_bleepstore_serve_and_survives_a_reload(start_server
     assert requests.get(f"{server.endpoint}/_names/check", {"key": "a:b"}).json() == {"allowed": False}
 
 
+@pytest.mark.full
 def test_the_manuals_code_runs_together(start_server, tmp_path):
     first, _, *fragments = re.findall(
         r"```python\n(.*?)```", (ROOT / "docs/connect/extending.md").read_text(), re.DOTALL
@@ -198,6 +203,7 @@ def test_only_unrestricted_root_is_root_and_a_wrong_signature_is_nobody(embed):
     ]
 
 
+@pytest.mark.full
 def test_a_stopping_worker_runs_exit_handlers(embed):
     server = embed("import atexit, os\natexit.register(lambda: note(os.getpid()))")
     (worker,) = server.worker_pids()

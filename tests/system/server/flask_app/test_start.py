@@ -15,7 +15,7 @@ def config(tmp_path):
     return lambda **more: load_config({"data_dir": str(tmp_path), **more}, {})
 
 
-@pytest.mark.ci
+@pytest.mark.full
 @pytest.mark.parametrize(
     "flags",
     [("-k", "sync"), ("-k", "gevent"), ("-c", "/dev/null", "-b", "unix:socket")],

@@ -136,7 +136,7 @@ def test_downloads_get_smaller_buffers_and_then_slow_down(
         wait_until_released(server)
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_an_old_workers_memory_counts_until_it_is_killed(start_server: StartServer) -> None:
     server = start_server(environ=ENVIRON)
     s3, (old,) = filled(server), server.worker_pids()
@@ -172,7 +172,7 @@ def test_broken_bodies_are_logged_and_counted(start_server: StartServer, tmp_pat
         assert [line.split()[1] for line in server.log().splitlines() if f"broken_by={by}" in line] == [level] * 2
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_a_cached_response_that_the_client_abandons_is_counted(start_server: StartServer) -> None:
     server = start_server()
     s3, left = server.client(signature_version="s3v4"), 'broken_responses_total{by="client"}'

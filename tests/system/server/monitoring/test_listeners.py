@@ -137,7 +137,7 @@ def test_worker_at_its_connection_limit_still_serves_the_metrics_port(
     assert status(port, "/metrics") == 200
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_with_tls_both_ports_speak_tls(start_server: StartServer, port: int, tmp_path: Path) -> None:
     both = str(self_signed(tmp_path))
     files = ("--server.tls.cert_file", both, "--server.tls.key_file", both)
@@ -151,7 +151,7 @@ def test_with_tls_both_ports_speak_tls(start_server: StartServer, port: int, tmp
     connection.close()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_startup_fails_if_the_metrics_port_equals_the_s3_port(start_server: StartServer, port: int) -> None:
     with pytest.raises(ServerDied, match="port .* is already used by S3"):
         start_server(*IN_MEMORY, "--observability.metrics_bind", f":{port}", port=port)
@@ -201,7 +201,7 @@ def test_rejected_scrape_is_not_counted_or_logged_as_an_s3_request(
     assert "request.finished" not in server.log()
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_the_token_may_be_in_a_file(start_server: StartServer, port: int, tmp_path: Path) -> None:
     (tmp_path / "token").write_text(f"{TOKEN}\n")
     start(start_server, port, "--observability.metrics_token_file", str(tmp_path / "token"))

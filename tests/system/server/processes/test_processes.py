@@ -102,7 +102,7 @@ def test_first_request_of_a_new_connection_is_served_during_shutdown(start_app: 
     assert server.wait() == 0
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_silent_new_connection_does_not_block_shutdown(start_app: StartApp) -> None:
     server = start_app(limits={"fresh_grace_ms": SHORT_MS})
     with server.wire() as never:
@@ -142,7 +142,7 @@ def test_hung_worker_is_replaced(start_app: StartApp) -> None:
     stand_still(start_app(settings={"timeout": 2}))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_aborted_worker_logs_its_stack_trace(start_app: StartApp) -> None:
     """The master sends SIGABRT when a worker's heartbeat has stopped."""
     server = start_app()
@@ -189,7 +189,7 @@ def test_signals_cannot_add_a_worker_with_a_single_process_engine(shared_app: St
     assert server.worker_pids() == pids
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_max_requests_is_honoured_without_a_failed_request(start_app: StartApp) -> None:
     server = start_app(workers=2, settings={"max_requests": 20}, constants={"worker.HEARTBEAT_S": 0.05})
     served = set()
@@ -203,13 +203,13 @@ def test_max_requests_is_honoured_without_a_failed_request(start_app: StartApp) 
 # -- Descriptors -----------------------------------------------------------------------------------------------
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_worker_survives_more_idle_connections_than_file_descriptors(start_app: StartApp) -> None:
     """R-17: with 256 file descriptors and 500 silent connections, a new client is still served."""
     flood(start_app(descriptors=256, limits={"evictable_after_ms": 0}))
 
 
-@pytest.mark.ci
+@pytest.mark.full
 def test_busy_connections_are_never_evicted_for_new_ones(start_app: StartApp, opened: ExitStack) -> None:
     server = start_app(limits={"connections_max": 4, "evictable_after_ms": 0})
     with server.paused():  # so that no connection is idle before its request

@@ -49,6 +49,7 @@ def test_the_printed_addresses_login_and_command_work(start_server: StartServer,
     assert "gunicorn" not in server.log()
 
 
+@pytest.mark.full
 def test_a_secret_of_ones_own_is_not_printed(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server("--dev", "--server.region", "eu-west-1", access_key="it's")
     assert SECRET_KEY not in server.log()
@@ -56,17 +57,20 @@ def test_a_secret_of_ones_own_is_not_printed(start_server: StartServer, tmp_path
     paste(server, tmp_path, SECRET_KEY, "eu-west-1")
 
 
+@pytest.mark.full
 def test_without_authentication_the_command_is_unsigned(start_server: StartServer, tmp_path: Path) -> None:
     server = start_server("--dev", "--auth.enabled", "false")
     assert "Secret key" not in rows(server)
     paste(server, tmp_path)
 
 
+@pytest.mark.full
 def test_a_setting_overrides_the_default_of_dev(start_server: StartServer) -> None:
     server = start_server("--dev", environ={"BLEEPSTORE_SERVER_CONSOLE_BIND": ""})
     assert (rows(server)["Console"], rows(server)["Admin API"]) == ("off", f"http://127.0.0.1:{server.port + 2}")
 
 
+@pytest.mark.full
 def test_a_console_whose_port_is_taken_is_reported(start_server: StartServer) -> None:
     with socket.create_server(("127.0.0.1", (port := free_port()) + 1)):
         assert rows(start_server("--dev", port=port))["Console"] == "off, because its port is taken"
@@ -82,6 +86,7 @@ def test_a_forgotten_configuration_file_does_not_bring_back_the_public_key(
     assert DevLaunch([], {}, "bleepstore.yaml").read()[0].auth.secret_key == "a-long-random-text"
 
 
+@pytest.mark.full
 def test_plain_serve_opens_one_port_and_only_logs(start_server: StartServer) -> None:
     server = start_server()
     for port in (server.port + 1, server.port + 2):

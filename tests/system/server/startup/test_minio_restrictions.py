@@ -57,6 +57,7 @@ def test_a_restriction_stops_the_start_on_a_new_volume(tmp_path: Path, start: st
     assert {each.name for each in tmp_path.iterdir()} == {"env", "data.log"}
 
 
+@pytest.mark.full
 def test_a_reload_and_a_later_start_are_checked_too(tmp_path: Path) -> None:
     (file := tmp_path / "env").write_text("")
     server = serving(tmp_path, MINIO_CONFIG_ENV_FILE=str(file))
@@ -71,6 +72,7 @@ def test_a_reload_and_a_later_start_are_checked_too(tmp_path: Path) -> None:
         server.client().list_buckets()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("is_bitnami", [False, True])
 def test_minios_default_certificate_is_served(tmp_path: Path, is_bitnami: bool) -> None:
     directory = tmp_path / ("certs" if is_bitnami else ".minio/certs")
@@ -83,6 +85,7 @@ def test_minios_default_certificate_is_served(tmp_path: Path, is_bitnami: bool) 
         assert server.execute("healthcheck").returncode == 0
 
 
+@pytest.mark.full
 def test_our_own_certificate_takes_precedence_over_the_default_directory(tmp_path: Path) -> None:
     in_certs_dir(tmp_path / ".minio/certs", DNSName("other.test"))
     ours = in_certs_dir(tmp_path / "ours", LOOPBACK)
@@ -93,6 +96,7 @@ def test_our_own_certificate_takes_precedence_over_the_default_directory(tmp_pat
         server.client(verify=str(ours)).list_buckets()
 
 
+@pytest.mark.full
 def test_the_empty_directory_that_minio_creates_gives_http(tmp_path: Path) -> None:
     (tmp_path / ".minio/certs/CAs").mkdir(parents=True)
     with serving(tmp_path).running() as server:

@@ -20,6 +20,7 @@ from bleepstore.domain.types import BlobRef, Content, Garbage, NewBucket
 from bleepstore.metadata.base import BlobCondemned, MetadataStore
 from bleepstore.storage.local.backend import LocalStorage
 from tests.contract.storage_contract import FAR_FUTURE_MS, SHORT, put
+from tests.support.cases import full_except
 from tests.support.faulty import Countdown, Crash, faulty
 from tests.support.waiting import PATIENCE_S
 from tests.unit.core.world import ALL_PARTS, BUCKET, OWNER, World, md5
@@ -222,7 +223,7 @@ def test_garbage_that_cannot_be_deleted_does_not_hold_up_the_rest(world: World) 
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("after", [False, True], ids=["before the call", "after the call"])
+@pytest.mark.parametrize("after", full_except([False, True], True), ids=["before the call", "after the call"])
 def test_week_old_uploads_are_removed_wherever_the_sweep_crashes(world: World, after: bool) -> None:
     """R-29."""
     crashes = 0

@@ -21,6 +21,7 @@ from bleepstore.domain.config.replication import rules_of
 from bleepstore.domain.replication_state import COMPLETED, Copy
 from bleepstore.domain.types import NewBucket, Upload, Version, Versioning
 from bleepstore.metadata.sqlite.store import SqliteStore
+from tests.support.cases import full_except
 from tests.support.stores import mode_in
 from tests.unit.core.lifecycle.rules import DAY_S, expire, keys, remove, rows, rules, run, world
 from tests.unit.core.world import BUCKET, OWNER, START_MS, World
@@ -276,7 +277,7 @@ ALL_RULES = (
 
 
 @pytest.mark.ci
-@pytest.mark.parametrize("versioning", Versioning)
+@pytest.mark.parametrize("versioning", full_except(Versioning, Versioning.ENABLED))
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.full) for seed in (1, 2, 3))])
 def test_every_due_version_expires_and_other_keys_are_untouched(
     world: World, versioning: Versioning, seed: int

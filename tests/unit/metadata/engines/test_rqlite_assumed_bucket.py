@@ -16,6 +16,7 @@ from botocore.exceptions import ClientError
 
 from bleepstore.metadata.rqlite.client import RqliteClient
 from bleepstore.metadata.rqlite.store import RqliteStore
+from tests.support.cases import full_except
 from tests.support.databases import Rqlite
 from tests.support.fault_proxy import ALWAYS, Exchange, Fault, FaultProxy, answer, passing
 from tests.support.servers import RunningServer
@@ -34,7 +35,7 @@ class Pair(NamedTuple):
     look_ups: list[bytes]  # the writer's
 
 
-@pytest.fixture(scope="module", params=["16384", "0"], ids=["inline", "blobs"])
+@pytest.fixture(scope="module", params=full_except(["16384", "0"], "16384"), ids=["inline", "blobs"])
 def pair(node: Rqlite, tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Pair]:
     look_ups: list[bytes] = []
 

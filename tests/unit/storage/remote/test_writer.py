@@ -26,7 +26,7 @@ def content_of(size_bytes: int) -> bytes:
     return (PATTERN * (size_bytes // len(PATTERN) + 1))[:size_bytes]
 
 
-@pytest.mark.parametrize("hint", [None, *(pytest.param(hint, marks=pytest.mark.ci) for hint in ("right", 0))])
+@pytest.mark.parametrize("hint", [None, *(pytest.param(hint, marks=pytest.mark.full) for hint in ("right", 0))])
 @pytest.mark.parametrize(
     ("size_bytes", "parts"),
     [
