@@ -36,6 +36,21 @@ def with_origins(**origins):
     return administered(BLEEPSTORE_STORAGE_ORIGINS=json.dumps(entries))
 
 
+def writable(root, **more):
+    """Return the entry of `storage.origins` for a writable directory."""
+    root.mkdir(parents=True, exist_ok=True)
+    return {"backend": "directory", "path": str(root), "writable": True, **more}
+
+
+def files_in(root):
+    """Return the bytes of each file below a directory by its key, including any in `.bleepstore`."""
+    return {
+        str(each.relative_to(root)): each.read_bytes()
+        for each in root.rglob("*")
+        if each.is_file(follow_symlinks=False)
+    }
+
+
 def write_files(root, files):
     """Write files in place. Each gets a later time than the one before, but long ago, so that no copy has to wait."""
     root.mkdir(parents=True, exist_ok=True)
@@ -96,6 +111,15 @@ class Attached:
 
     def get(self, key, **options):
         return self.s3.get_object(Bucket=self.bucket, Key=key, **options)["Body"].read()
+
+    def put(self, key, body=b"x", **options):
+        return self.s3.put_object(Bucket=self.bucket, Key=key, Body=body, **options)["ETag"]
+
+    def head(self, key, **options):
+        return self.s3.head_object(Bucket=self.bucket, Key=key, **options)
+
+    def delete(self, key, **options):
+        self.s3.delete_object(Bucket=self.bucket, Key=key, **options)
 
     def error(self, operation, **parameters):
         """Return "CODE: MESSAGE" of an S3 call that must fail."""

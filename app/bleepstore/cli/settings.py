@@ -7,7 +7,13 @@ from collections.abc import Collection
 
 from bleepstore.config import all_settings
 from bleepstore.config.kinds import Setting
-from bleepstore.config.sources.readers import EXCLUDE_FLAGS, ORIGIN_FLAGS
+from bleepstore.config.sources.readers import (
+    EXCLUDE_FLAGS,
+    FLAGS_OF_ORIGINS,
+    GATEWAY_FLAGS,
+    ORIGIN_FLAGS,
+    WRITABLE_FLAGS,
+)
 
 # Settings that have a short flag in addition to the one with their full name.
 SHORT_FLAGS = {
@@ -26,6 +32,10 @@ def settings_parser(explained: Collection[str] = (), usage: str | None = None) -
     parser.add_argument("--data-dir", metavar="DIR", help="data directory, for DIR/metadata.db and DIR/objects")
     text = "serve an existing directory as a read-only bucket; may be repeated" if explained else argparse.SUPPRESS
     parser.add_argument("--origin", action="append", dest=ORIGIN_FLAGS, metavar="BUCKET=DIRECTORY", help=text)
+    text = "let clients write to this origin; may be repeated" if explained else argparse.SUPPRESS
+    parser.add_argument("--origin-writable", action="append", dest=WRITABLE_FLAGS, metavar="ORIGIN", help=text)
+    text = "serve each folder of a directory as a writable bucket" if explained else argparse.SUPPRESS
+    parser.add_argument("--gateway", action="append", dest=GATEWAY_FLAGS, metavar="DIRECTORY", help=text)
     text = "names to hide in origins, like '.*'; may be repeated" if explained else argparse.SUPPRESS
     parser.add_argument("--origin-exclude", action="append", dest=EXCLUDE_FLAGS, metavar="PATTERN", help=text)
     parser.add_argument(
@@ -44,7 +54,7 @@ def overrides(options: argparse.Namespace) -> dict[str, str]:
     """Return the settings that the flags give."""
     names = [*all_settings(), "data_dir"]
     given = {name: value for name in names if (value := getattr(options, name, None)) is not None}
-    given |= {name: "\0".join(each) for name in (ORIGIN_FLAGS, EXCLUDE_FLAGS) if (each := getattr(options, name, None))}
+    given |= {name: "\0".join(each) for name in FLAGS_OF_ORIGINS if (each := getattr(options, name, None))}
     # The server may get its credentials from flags that were not passed to this command. A command that needs no
     # credentials must therefore accept a configuration that has none.
     return given | ({"auth.enabled": "false"} if getattr(options, "is_anonymous", False) else {})

@@ -63,6 +63,7 @@ def _user(user: User) -> dict[str, str]:
 def _origin(origin: Origin) -> dict[str, object]:
     described: dict[str, object] = {"backend": origin.backend, "attach_as": origin.attach_as}
     described |= {"exclude": list(origin.exclude), "include_backups": origin.include_backups}
+    described |= {"writable": origin.writable, "gateway": origin.gateway}
     if origin.path:
         return described | {"path": origin.path}
     settings = walk(getattr(origin, origin.backend))

@@ -15,7 +15,7 @@ from bleepstore.config.paths.data import default_path_sources, with_data_paths
 from bleepstore.config.paths.files import read_pipes, with_file_paths
 from bleepstore.config.paths.relative import SearchDirs
 from bleepstore.config.sources.expansion import expand
-from bleepstore.config.sources.readers import EXCLUDE_FLAGS, ORIGIN_FLAGS, config_file, data_dir, gather, resolve
+from bleepstore.config.sources.readers import FLAGS_OF_ORIGINS, config_file, data_dir, gather, resolve
 from bleepstore.config.values import origins
 from bleepstore.config.values.users import read_users
 from bleepstore.util.mounts import contains
@@ -80,12 +80,13 @@ def load_with_sources(
         from bleepstore.config.checks import cluster
 
         config = cluster.completed(config, given, search_dirs)
-    if config.storage.origins or {ORIGIN_FLAGS, EXCLUDE_FLAGS} & (overrides or {}).keys():
+    if config.storage.origins or FLAGS_OF_ORIGINS & (overrides or {}).keys():
         from bleepstore.config.checks import origins as origin_checks
 
         found = origin_checks.merged(config.storage.origins, given, overrides or {}, search_dirs)
         config = fill(config, {origins.SETTING: found})
         origin_checks.check_buckets(config, given)
+        origin_checks.check_writable(config, given)
         if reads_data:  # a health check must not wait for an origin's file system
             files = {"the configuration": file, "MINIO_CONFIG_ENV_FILE": environ.get("MINIO_CONFIG_ENV_FILE", "")}
             origin_checks.check_overlaps(config, given, directory, files)
@@ -112,7 +113,7 @@ def is_in_origin(directory: str, overrides: Mapping[str, str], path: str | None)
     file = file if os.path.isfile(file) and os.access(file, os.R_OK) else ""
     environ = {name: value for name, value in os.environ.items() if name == "BLEEPSTORE_STORAGE_ORIGINS"}
     written = gather(all_settings(), overrides, environ, file, {})
-    if origins.SETTING not in written and ORIGIN_FLAGS not in overrides:
+    if origins.SETTING not in written and FLAGS_OF_ORIGINS.isdisjoint(overrides):
         return False
     from bleepstore.config.checks.origins import merged
 

@@ -179,10 +179,15 @@ class Storage:
     origins: tuple[Origin, ...] = setting(
         (),
         Origins(),
-        "existing buckets and directories by name, which the server may read and serve, such as "
-        "`{nas: {backend: directory, path: /mnt/photos, attach_as: photos}}`",
+        "existing buckets and directories by name, which the server serves under their own keys, such as "
+        "`{nas: {backend: directory, path: /mnt/photos, attach_as: photos}}`; with `writable: true` or `gateway: true`, "
+        "it also writes to one",
         is_secret=True,
     )
+
+    @property
+    def gateway(self) -> Origin | None:
+        return next((each for each in self.origins if each.gateway), None)
 
     @property
     def uses_root_dir(self) -> bool:

@@ -3,12 +3,34 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Protocol, Self
+from contextlib import AbstractContextManager
+from typing import TYPE_CHECKING, Protocol, Self
 
 from bleepstore.config.model import Config
 from bleepstore.core.store import Store
-from bleepstore.domain.types import BlobRef, Body, Bucket, Listed, ListQuery, Page, Version, VersionQuery
+from bleepstore.domain.types import (
+    BlobRef,
+    Body,
+    Bucket,
+    Condition,
+    Listed,
+    ListQuery,
+    NewBucket,
+    NewVersion,
+    Page,
+    Published,
+    Removed,
+    Version,
+    VersionChange,
+    VersionQuery,
+)
 from bleepstore.util.frozen import frozen_dataclass
+
+if TYPE_CHECKING:
+    from bleepstore.core.objects.ingest import ReceivedBody
+    from bleepstore.core.objects.write import DeleteTarget, NewObject, Stored
+    from bleepstore.domain.errors import S3Error
+    from bleepstore.storage.base import BlobSink
 
 
 @frozen_dataclass
@@ -18,6 +40,7 @@ class NodeUpgrades:
     know_accounts: Callable[[], bool] = lambda: True  # a bucket policy can name a tenant by its account number
     have_master_key: Callable[[], bool] = lambda: True  # they can decrypt what this node encrypts with SSE-S3
     record_last_use: Callable[[], bool] = lambda: True  # of access keys and roles
+    know_writable_origins: Callable[[], bool] = lambda: True
 
     @classmethod
     def from_config(cls, _: Config) -> Self:
@@ -84,3 +107,49 @@ class OriginAccess(Protocol):
         self, store: Store, bucket: Bucket, query: ListQuery | VersionQuery, read: Callable[[], Page[L]]
     ) -> Page[L]:
         """Return an attached bucket's page as clients may see it. `read` gives the engine's."""
+
+    def write_through(self, store: Store, bucket: Bucket) -> WriteThrough | None:
+        """Return what changes an attached bucket's objects, or None if its origin is only read."""
+
+
+class WriteThrough(Protocol):
+    """Changes the objects of one bucket with a writable origin: first there, and then in the rows (I19).
+
+    After ServiceUnavailable, the origin may have the change.
+    """
+
+    def admit(self, new: NewObject) -> None:
+        """Raise the error with which `put` would refuse an object, whatever its bytes."""
+
+    def put(self, new: NewObject, receive: Callable[[BlobSink], ReceivedBody], condition: Condition | None) -> Stored:
+        """Write an object whose bytes `receive` stores in the given sink, or returns inline."""
+
+    def complete(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
+        """Write the parts of `new.completes` as one object, and then abort that upload.
+
+        Raises: NoSuchUpload; ConditionalRequestConflict if its parts have changed.
+        """
+
+    def delete(self, targets: Sequence[DeleteTarget]) -> Sequence[Removed | S3Error]: ...
+
+    def update(self, version: Version, change: VersionChange, op_id: str) -> None:
+        """Do what `MetadataStore.update_version` does."""
+
+    def locked(self, key: str) -> AbstractContextManager[object]:
+        """Keep this store's other requests from changing a key. Raises: SlowDown."""
+
+
+class GatewayRoot(Protocol):
+    """The writable origin whose folders are buckets."""
+
+    def documents(self, store: Store, name: str) -> dict[str, str]:
+        """Return the documents that attach a new bucket to its folder. This changes nothing."""
+
+    def create(self, store: Store, new: NewBucket, op_id: str) -> None:
+        """Create the folder, and then the bucket, which has `documents`. Raises: as `MetadataStore.create_bucket`."""
+
+    def has(self, bucket: Bucket) -> bool:
+        """Return whether a bucket is one of its folders."""
+
+    def delete(self, store: Store, bucket: Bucket) -> None:
+        """Delete an empty folder, and then its bucket. Raises: BucketNotEmpty, ServiceUnavailable."""

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import TYPE_CHECKING
 
-from bleepstore.core.hooks import OriginAccess
+from bleepstore.core.hooks import OriginAccess, WriteThrough
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import ORIGIN, READ_ONLY
-from bleepstore.domain.errors import BucketReadOnly
+from bleepstore.domain.errors import BucketReadOnly, S3NotImplemented
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.metadata import properties
@@ -88,8 +88,26 @@ def require_indexed(found: Bucket) -> None:
     rules_of(found).require_complete()
 
 
-def require_writable(found: Bucket) -> None:
-    """Fail fast if the commit would reject a change to the bucket's objects (I7). Raises: BucketReadOnly."""
+def write_through(store: Store, found: Bucket) -> WriteThrough | None:
+    """Return what changes the objects of a bucket with a writable origin, and None for any other bucket."""
+    return store.features[OriginAccess].write_through(store, found) if ORIGIN in found.documents else None
+
+
+def require_writable(store: Store, found: Bucket, what: str | None) -> None:
+    """Fail fast if the commit would reject a change to the bucket's objects (I7).
+
+    `what` names the change, or is None if it can be written through to an origin.
+    Raises: BucketReadOnly, S3NotImplemented.
+    """
+    if READ_ONLY not in found.documents:
+        return
+    if write_through(store, found) is None:
+        refuse_read_only(found)
+    if what is not None:
+        raise S3NotImplemented(f"A bucket with a writable origin does not support {what}.")
+
+
+def refuse_read_only(found: Bucket) -> None:
     if READ_ONLY in found.documents:
         raise BucketReadOnly(f"The bucket is read-only, because {found.documents[READ_ONLY]}.")
 

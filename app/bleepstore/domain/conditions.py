@@ -14,8 +14,8 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from bleepstore.domain.dates import http_date, parse_date
-from bleepstore.domain.errors import InvalidArgument, NotModified, PreconditionFailed
-from bleepstore.domain.types import Condition
+from bleepstore.domain.errors import InvalidArgument, NoSuchKey, NotModified, PreconditionFailed
+from bleepstore.domain.types import Condition, Version
 
 GetHeader = Callable[[str], str | None]
 
@@ -67,6 +67,20 @@ def evaluate_copy_source(get: GetHeader, etag: str, modified_ms: int) -> None:
     failed = _failed_match(get, prefix, etag, modified_ms) or _failed_none_match(get, prefix, etag, modified_ms)
     if failed:
         raise PreconditionFailed(Condition=failed)
+
+
+def check_condition(condition: Condition | None, head: Version | None) -> None:
+    """Check a request's condition against the key's newest version.
+
+    Raises: PreconditionFailed; NoSuchKey if the condition requires an object and the key has no current one.
+    """
+    if condition is None:
+        return
+    if head is None or head.is_delete_marker:
+        if condition.needs_object:
+            raise NoSuchKey
+    elif not condition.holds_for(head):
+        raise PreconditionFailed
 
 
 def write_condition(get: GetHeader) -> Condition | None:

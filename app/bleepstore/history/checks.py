@@ -26,7 +26,7 @@ def require_suitable(order: Order, source: Bucket) -> None:
     name = source.name
     rules_of(source).require_history_allowed()
     if order.kind is Kind.REWIND:
-        lookup.require_writable(source)
+        lookup.refuse_read_only(source)
     if order.at_ms is not None and source.versioning is Versioning.UNVERSIONED:
         raise Refused(f"The bucket {name} has never had versioning, so it has no history.")
     if order.at_ms is not None and source.versioning is Versioning.SUSPENDED:

@@ -98,6 +98,8 @@ REPORTS_CHANGED = _declare("reports/changed", _DATABASE, "the generation of repo
 
 ORIGINS = _declare("origins/bucket/*", Transfer.CONVERSION, "the status of a bucket's origin")  # without it, no scans
 ORIGINS_CHANGED = _declare("origins/changed", _DATABASE, "the generation of origins")
+GATEWAY = _declare("origins/gateway", _EXPORTED, "the gateway's root")
+KEY_LOCKS = _declare("origins/lock/*", _NEVER, "the lock on a key of a writable origin")
 
 # A job that a restore revived would undo a later day's work.
 HISTORY_JOBS = _declare("history/jobs", Transfer.CONVERSION, "the list of rewinds and forks")

@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from typing import Final, cast
+from typing import TYPE_CHECKING, Final, cast
 
 from bleepstore import runtime
 from bleepstore.config import Config
 from bleepstore.config.paths.description import origin_location
-from bleepstore.config.values.origins import Origin
+from bleepstore.config.values.origins import Origin, folder_of
 from bleepstore.core import bodies, lookup
 from bleepstore.core.hooks import OriginAccess
 from bleepstore.core.integrity.expected import expected_of
@@ -23,15 +23,22 @@ from bleepstore.domain.config.origins import attachment_of, findings_of, origin_
 from bleepstore.domain.errors import DamagedData, S3Error, SlowDown
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import NULL_VERSION, BlobRef, Body, Bucket, Listed, ListQuery, Page, Version
-from bleepstore.origins import fill, status
+from bleepstore.origins import fill, marks, status
+from bleepstore.origins.key_locks import KeyLocks
 from bleepstore.origins.read_copies import ReadCopies
 from bleepstore.origins.refresh import refresh
+from bleepstore.origins.rows import describe
 from bleepstore.origins.screen import Query, Screen, screen_of
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Source, Unreadable
 from bleepstore.origins.sources.factory import source_for
+from bleepstore.origins.writes import OriginWrites
+
+if TYPE_CHECKING:
+    from bleepstore.origins.gateway import Gateway
 
 OUTAGE_LOGGED_EVERY_S: Final = 10.0
 UPDATES_AT_ONCE: Final = 16
+FOLDERS_MAX: Final = 10_000  # to cache; deleted buckets leave theirs behind
 
 
 class Origins:
@@ -41,16 +48,43 @@ class Origins:
         self._is_command = is_command
         self.configured = {each.name: each for each in config.storage.origins}
         self.scratch_dir = config.data_dir
+        self.is_cluster = config.is_cluster
+        self.locks = KeyLocks(config)
+        self.gateway: Gateway | None = None
         self._config = config
+        self._folders: dict[str, Origin] = {}
         self._sources: dict[str, Source] = {}
         self._copies = ReadCopies()
         self._quiet_until_s: dict[str, float] = {}
 
+    def settings_of(self, name: str) -> Origin | None:
+        """Return the settings of a configured origin, or of a gateway's folder, whose name is GATEWAY/FOLDER."""
+        if found := self.configured.get(name) or self._folders.get(name):
+            return found
+        gateway, _, folder = name.partition("/")
+        root = self.configured.get(gateway)
+        if root is None or not root.gateway:
+            return None
+        if len(self._folders) >= FOLDERS_MAX:
+            self._folders.clear()
+            self._sources = {each: source for each, source in self._sources.items() if each in self.configured}
+        return self._folders.setdefault(name, folder_of(root, folder))
+
+    def gateway_of(self, name: str) -> Gateway | None:
+        """Return the writable gateway of which an origin is a folder."""
+        is_folder = name not in self.configured and self.settings_of(name)
+        return self.gateway if is_folder and self.gateway and self.gateway.settings.writable else None
+
     def source(self, store: Store, name: str) -> Source:
         """Return the cached reader of an origin. Raises: OriginUnavailable."""
         if name not in self._sources:
-            store_id = lookup.store_id(store) or ""
-            self._sources.setdefault(name, source_for(self._settings(name), self._config, store_id))
+            settings = self._settings(name)
+            gateway, _, folder = name.partition("/")
+            if folder:
+                source = self.source(store, gateway).below(settings, folder)
+            else:
+                source = source_for(settings, self._config, lookup.store_id(store) or "")
+            self._sources.setdefault(name, source)
         return self._sources[name]
 
     def source_excluding(self, store: Store, name: str, patterns: tuple[str, ...]) -> Source:
@@ -66,7 +100,7 @@ class Origins:
 
     def open(self, store: Store, version: Version, ref: BlobRef, start: int, length: int, is_copy: bool) -> Body:
         name, token = origin_and_token(ref)
-        with self._logging_outage(store, name):
+        with self.logging_outage(store, name):
             body = self._open(store, self.source(store, name), version, token, start, length, is_copy)
         if not is_copy:
             self._copies.offer(store, ref, version)
@@ -78,7 +112,7 @@ class Origins:
     def require_unchanged(self, store: Store, bucket: Bucket, version: Version) -> None:
         attachment = attachment_of(bucket)
         assert attachment is not None
-        with self._logging_outage(store, attachment.origin), suppress(Unreadable):  # a GET reports this error
+        with self.logging_outage(store, attachment.origin), suppress(Unreadable):  # a GET reports this error
             if has_changed(self.source(store, attachment.origin), version):
                 error = ObjectChanged()
                 self._on_failure(store, version, error)
@@ -90,7 +124,7 @@ class Origins:
 
     def screen(self, bucket: Bucket) -> Screen | None:
         attachment = attachment_of(bucket)
-        settings = attachment and self.configured.get(attachment.origin)
+        settings = attachment and self.settings_of(attachment.origin)
         if settings and self._is_command:  # a command may lack the server's --origin-exclude flags
             settings = replace(
                 settings, exclude=tuple(dict.fromkeys((*findings_of(bucket).patterns, *settings.exclude)))
@@ -103,6 +137,13 @@ class Origins:
         page = read()
         may_have_changed = self._update_sizes(store, bucket, query, page.entries)
         return read() if may_have_changed else page
+
+    def write_through(self, store: Store, bucket: Bucket) -> OriginWrites | None:
+        attachment = attachment_of(bucket)
+        settings = self.settings_of(attachment.origin) if attachment and attachment.is_scanned else None
+        if settings is None or not settings.writable or self._is_command:
+            return None
+        return OriginWrites(store, self, bucket, self.source(store, settings.name))
 
     def _update_sizes(self, store: Store, bucket: Bucket, query: Query, listed: Sequence[Listed]) -> bool:
         """Index again the listed objects whose size has changed, and return whether there were any.
@@ -130,7 +171,7 @@ class Origins:
         return bool(resized)
 
     @contextmanager
-    def _logging_outage(self, store: Store, name: str) -> Iterator[None]:
+    def logging_outage(self, store: Store, name: str) -> Iterator[None]:
         try:
             yield
         except OriginUnavailable as error:
@@ -167,15 +208,28 @@ class Origins:
         if not (attachment.is_scanned and isinstance(error, ObjectChanged)):
             status.report_unreadable(store, bucket, row.key, error)
         elif attachment.location == self.location(attachment.origin) and not store.mode.refusal(Effect.CHANGE):
-            refresh(store, bucket, attachment, self.source(store, attachment.origin), row)
+            source = self.source(store, attachment.origin)
+            if not marks.is_guarded(bucket, source):
+                refresh(store, found, attachment, source, row.key)
+                return
+            with self.locks.locked(
+                store, bucket, row.key
+            ):  # the change may be one of ours that is about to be committed
+                found = store.metadata.look_up(bucket.name, row.key)
+                if (
+                    found.version
+                    and found.version.sequence == row.sequence
+                    and attachment_of(found.bucket) == attachment
+                ):
+                    refresh(store, found, attachment, source, row.key)
 
     def _settings(self, name: str) -> Origin:
-        if name not in self.configured:
+        if (settings := self.settings_of(name)) is None:
             raise OriginUnavailable(
                 f"this server's storage.origins has no origin named {name}",
-                "not named in storage.origins or with --origin",
+                "not named in storage.origins, or with --origin or --gateway",
             )
-        return self.configured[name]
+        return settings
 
 
 def _whole_rows(store: Store, query: Query, listed: Sequence[Listed]) -> Sequence[Version]:
@@ -189,7 +243,7 @@ def _whole_rows(store: Store, query: Query, listed: Sequence[Listed]) -> Sequenc
 def has_changed(source: Source, version: Version) -> bool:
     """Return whether the origin's object no longer matches a version. Raises: OriginUnavailable, Unreadable."""
     if (ref := version.content.origin_ref) is None:
-        found = source.describe(version.key)
+        found = describe(source, version.key, version)
         return found is None or bool(found.entry.size_bytes)
     try:
         bodies.close(source.read(version.key, origin_and_token(ref)[1], 0, 1).body)

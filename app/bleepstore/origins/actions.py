@@ -11,11 +11,11 @@ from bleepstore.core.buckets.crud import delete_bucket
 from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.core.feed.describe import removal_op_id
 from bleepstore.domain.config.names import ORIGIN, READ_ONLY
-from bleepstore.domain.config.origins import State, findings_of
+from bleepstore.domain.config.origins import State, findings_of, writes_of
 from bleepstore.domain.errors import PreconditionFailed, S3Error
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import NULL_VERSION, Guard, ListQuery, Removal, Version, VersionQuery
-from bleepstore.origins import fill
+from bleepstore.origins import fill, marks
 from bleepstore.origins.access import has_changed, origins_of
 from bleepstore.origins.evidence import LateWrites, digest_of_tags, require_copies
 from bleepstore.origins.rounds import OriginRound
@@ -33,8 +33,7 @@ def scan(round_: OriginRound, request: Request) -> None:
     _record_patterns(round_)
     if round_.attachment.is_scanned and request.depth is not Depth.NONE:
         with round_.recording("scan_error"):
-            _check_location(round_, request)
-            Scan(round_, _source(round_), request, origins_of(round_.store).scratch_dir).run()
+            _scan(round_, request)
         if round_.attachment.state is State.INDEXING:
             round_.amend(lambda old: old._replace(state=State.FOLLOWING))
     else:
@@ -129,13 +128,28 @@ def discard(round_: OriginRound, request: Request) -> None:
 ACTIONS: Final = {Action.SCAN: scan, Action.TAKE_OVER: take_over, Action.DETACH: detach, Action.DISCARD: discard}
 
 
+def _scan(round_: OriginRound, request: Request) -> None:
+    origins, source = origins_of(round_.store), _source(round_)
+    if gateway := origins.gateway_of(round_.attachment.origin):
+        gateway.require_root(round_.store)
+    if gateway and writes_of(round_.bucket).is_marked:  # its mark tells where the folder has moved with the root
+        is_in_place = marks.before_scan(round_, source, request)
+        _check_location(round_, request._replace(accepts_location=True))
+    else:
+        _check_location(round_, request)
+        is_in_place = marks.before_scan(round_, source, request)
+    Scan(round_, source, request, is_in_place=is_in_place).run()
+    if source.settings.writable:
+        marks.after_scan(round_, source, is_in_place=is_in_place, is_cluster=origins.is_cluster)
+
+
 def _source(round_: OriginRound) -> Source:
     return origins_of(round_.store).source(round_.store, round_.attachment.origin)
 
 
 def _record_patterns(round_: OriginRound) -> None:
     """Store the exclusion patterns in the bucket, for commands and for servers that lack the origin's settings."""
-    settings = origins_of(round_.store).configured.get(round_.attachment.origin)
+    settings = origins_of(round_.store).settings_of(round_.attachment.origin)
     known = findings_of(round_.bucket)
     if settings is not None and settings.exclude != known.patterns:
         is_searched = known.is_searched and not known.has_excluded_rows  # no scan has examined the hidden rows

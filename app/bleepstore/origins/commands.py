@@ -5,11 +5,12 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Final
 
+from bleepstore.config.values.origins import Origin
 from bleepstore.core import tasks
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import ORIGIN, READ_ONLY
-from bleepstore.domain.config.origins import SCAN_EVERY_MAX_S, Attachment, Copy, State, attachment_of
+from bleepstore.domain.config.origins import SCAN_EVERY_MAX_S, Attachment, Copy, State, attachment_of, writes_of
 from bleepstore.domain.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
@@ -38,6 +39,9 @@ def attach(
     """
     if not 0 <= (scan_every_s or 0) <= SCAN_EVERY_MAX_S:
         raise InvalidArgument(f"The pause between scans must be from 0 to {SCAN_EVERY_MAX_S} seconds.")
+    settings = origins_of(store).settings_of(origin)
+    if settings and settings.writable and copy is not Copy.NEVER:
+        raise InvalidBucketState(f"The origin {origin} is writable, so its objects are never copied.")
     for _ in attempts_at("the bucket's origin"):
         try:
             bucket = store.metadata.bucket(spec.name)
@@ -56,7 +60,7 @@ def attach(
         with suppress(ConditionalRequestConflict):
             store.metadata.put_document(bucket.name, ORIGIN, wanted.dump(), new_op_id(), bucket.generation)
             status.change(store, bucket, _restarted)
-            _wake(store)
+            wake(store)
     return bucket
 
 
@@ -68,6 +72,9 @@ def submit(store: Store, bucket: Bucket, request: Request) -> None:
     attachment = require_attachment(bucket)
     action = request.action
     is_writable = READ_ONLY not in bucket.documents
+    settings = origins_of(store).settings_of(attachment.origin)
+    if settings and settings.writable and attachment.is_scanned and action is not Action.SCAN:
+        _require_gone(store, bucket, settings, action)
     if action is Action.DISCARD and not attachment.is_scanned:
         raise InvalidBucketState("The bucket has been taken over. Empty and delete it like any other bucket.")
     if attachment.state is State.DETACHED or (action is Action.TAKE_OVER and is_writable):
@@ -87,7 +94,13 @@ def submit(store: Store, bucket: Bucket, request: Request) -> None:
         return old if is_running else old._replace(round=old.round + 1, request=request, refusal="")
 
     status.change(store, bucket, edit)
-    _wake(store)
+    wake(store)
+
+
+def find_bucket(store: Store, name: str) -> Bucket | None:
+    with suppress(NoSuchBucket):
+        return store.metadata.bucket(name)
+    return None
 
 
 def require_attachment(bucket: Bucket) -> Attachment:
@@ -97,11 +110,27 @@ def require_attachment(bucket: Bucket) -> Attachment:
     return attachment
 
 
+def _require_gone(store: Store, bucket: Bucket, settings: Origin, action: Action) -> None:
+    """Refuse to leave a writable origin, except to discard the bucket of a gateway's folder that has vanished."""
+    origins = origins_of(store)
+    if action is not Action.DISCARD or (gateway := origins.gateway_of(settings.name)) is None:
+        raise InvalidBucketState(
+            f"The bucket's origin is writable. Restart with `writable: false` before the {action}."
+        )
+    source = origins.source(store, settings.name)
+    if gateway.require_root(store).is_taken(bucket.name) and source.writer(writes_of(bucket).mark).is_marked():
+        raise InvalidBucketState(
+            "The bucket's folder is still there. Move it out of the gateway, or empty and delete it."
+        )
+
+
 def _create(store: Store, spec: BucketSpec, attachment: Attachment) -> None:
     origins = origins_of(store)
     if attachment.origin not in origins.configured:
         known = ", ".join(origins.configured) or "none"
         raise InvalidArgument(f"storage.origins has no origin named {attachment.origin}. It has: {known}.")
+    if origins.configured[attachment.origin].gateway:
+        raise InvalidArgument(f"The origin {attachment.origin} is a gateway, whose folders are attached automatically.")
     if spec.has_object_lock:
         raise InvalidBucketState("Object Lock cannot protect an origin's objects until the bucket is detached.")
     if attachment.copy is not Copy.NEVER:
@@ -111,7 +140,7 @@ def _create(store: Store, spec: BucketSpec, attachment: Attachment) -> None:
     tasks.announce(store, tasks.ORIGINS)
     with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):  # another process has just created it
         create_bucket(store, spec, {ORIGIN: document, READ_ONLY: WHY_READ_ONLY})
-    _wake(store)
+    wake(store)
 
 
 def _restarted(old: Status) -> Status:
@@ -119,6 +148,6 @@ def _restarted(old: Status) -> Status:
     return old if old.request or not old.has_started else old._replace(round=old.round + 1, activity="starting")
 
 
-def _wake(store: Store) -> None:
+def wake(store: Store) -> None:
     properties.ORIGINS_CHANGED.offer(store.metadata, new_op_id())
     tasks.announce(store, tasks.ORIGINS)

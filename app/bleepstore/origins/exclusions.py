@@ -5,20 +5,25 @@ from __future__ import annotations
 import re
 import zlib
 from contextlib import closing, suppress
+from itertools import islice
 from typing import Final
 
 from bleepstore.core.objects.read import Chunks
 from bleepstore.origins.sources.base import Entry, ObjectChanged, Source, Unreadable
+from bleepstore.origins.sources.writing import OWN_FOLDER
 from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, parsed_bytes, sized_cache
 
 EXPORT_START: Final = b'{"kind":"metadata","format":'
 START_BYTES: Final = 1_024  # enough for a gzip header, a table of codes, and EXPORT_START
+REPOSITORY_DEPTHS_MAX: Final = 4  # the folders of one key that are examined
 
 # The layout is that of backup/format.py. Snapshots match too, in case bleepstore-backup.json is missing.
 _REPOSITORY_SIGN: Final = re.compile(
     r"(.*/)?(bleepstore-backup\.json|snapshots/[\d-]{10}T\d{6}Z-[0-9a-f]{4}/metadata\.txt)", re.DOTALL
 )
 _REPOSITORY_PARTS: Final = ("bleepstore-backup.json", "metadata/", "objects/", "running/", "snapshots/")
+_REPOSITORY_FOLDER: Final = re.compile(r"(?:\A|(?<=/))(?:metadata|objects|running|snapshots)/")
+_OWN_FOLDER: Final = re.compile(rf"(?:\A|/){re.escape(OWN_FOLDER)}(?:/|\Z)")
 _WILDCARDS: Final = {"**/": "(?:.*/)?", "**": ".*", "*": "[^/]*", "?": "[^/]"}
 
 
@@ -34,8 +39,8 @@ class Exclusions:
         self._own_folders = tuple(each for each in own_names if each.endswith("/"))
 
     def matched(self, key: str) -> str:
-        """Return the key, or its folder with the final slash, if a pattern matches it. Otherwise return ""."""
-        found = self._regex and self._regex.search(key)
+        """Return the key, or its folder with the final slash, if a pattern or OWN_FOLDER matches it. Otherwise ""."""
+        found = (self._regex and self._regex.search(key)) or (OWN_FOLDER in key and _OWN_FOLDER.search(key))
         return key[: found.end()] if found else ""
 
     def own(self, key: str) -> str:
@@ -61,6 +66,15 @@ def repository_names(key: str) -> list[str]:
     """If the key identifies a backup repository, return the names of its files and folders. Otherwise return []."""
     found = key.endswith(("backup.json", "metadata.txt")) and _REPOSITORY_SIGN.fullmatch(key)
     return [(found[1] or "") + each for each in _REPOSITORY_PARTS] if found else []
+
+
+def is_in_repository(source: Source, key: str) -> bool:
+    """Return whether a key would begin a backup repository, or is in one that the origin has."""
+    for found in islice(_REPOSITORY_FOLDER.finditer(key), REPOSITORY_DEPTHS_MAX):
+        with suppress(Unreadable):
+            if source.describe(key[: found.start()] + _REPOSITORY_PARTS[0]):
+                return True
+    return bool(repository_names(key))
 
 
 def may_be_export(source: Source, entry: Entry) -> bool:

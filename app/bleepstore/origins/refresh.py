@@ -1,4 +1,4 @@
-"""Indexes one key again, when a read has found that its object has changed since the last scan."""
+"""Indexes one key again, when a request has found that its object has changed since the last scan."""
 
 from __future__ import annotations
 
@@ -8,30 +8,42 @@ from typing import Final
 from bleepstore.core.store import Store
 from bleepstore.domain.config.origins import Attachment, findings_of
 from bleepstore.domain.errors import PreconditionFailed
-from bleepstore.domain.types import Bucket, ListQuery, Version
-from bleepstore.origins import status
+from bleepstore.domain.types import Bucket, ListQuery, Lookup, Version
+from bleepstore.origins import marks, status
 from bleepstore.origins.exclusions import is_export, may_be_export
-from bleepstore.origins.rows import Rows
-from bleepstore.origins.sources.base import OriginUnavailable, Source, Unreadable
+from bleepstore.origins.rows import Rows, describe, has_content
+from bleepstore.origins.sources.base import Description, OriginUnavailable, Source, Unreadable
 
 WITNESSES_MAX: Final = 4  # keys to try after the missing key, and again from the start, to rule out an outage
 
 
-def refresh(store: Store, bucket: Bucket, attachment: Attachment, source: Source, row: Version) -> None:
-    """Replace or remove a row that has no copy. Raises: OriginUnavailable, Unreadable."""
-    found = source.describe(row.key)
+def refresh(store: Store, found: Lookup, attachment: Attachment, source: Source, key: str) -> Description | None:
+    """Add, replace or remove a key's row, unless another request or a scan is first. In a writable origin, lock it.
+
+    Return the origin's object, which has an obstacle if it gets no row. Raises: OriginUnavailable, Unreadable.
+    """
+    bucket, row = found.bucket, found.version
+    described = describe(source, key, row)
+    is_new = described is not None and not (row and has_content(row, described.entry))
+    if described and is_new and may_be_export(source, described.entry) and is_export(source, described.entry):
+        described = Description(described.entry._replace(obstacle="it is a BleepStore export"))
     rows = Rows(store, bucket, attachment)
-    with suppress(PreconditionFailed):  # another read or a scan was first
-        if found is None:
-            is_doubtful = findings_of(bucket).held or status.read(store, bucket).scan_error
-            if is_doubtful or not _has_other_objects(store, source, row):
-                raise OriginUnavailable("objects are missing, and the origin may be unmounted or emptied")
+    with suppress(PreconditionFailed):
+        if described and not described.entry.obstacle:
+            if publication := rows.publication(described, row, source):
+                marks.require_in_place(bucket, source)
+                store.metadata.publish(publication[0], None, publication[1])
+        elif row:
+            if not (marks.require_in_place(bucket, source) or described):
+                _require_mounted(store, bucket, source, row)
             store.metadata.remove(*rows.removal(row))
-        elif may_be_export(source, found.entry) and is_export(source, found.entry):
-            store.metadata.remove(*rows.removal(row))
-        elif publication := rows.publication(found, row, source):
-            new, op_id = publication
-            store.metadata.publish(new, None, op_id)
+    return described
+
+
+def _require_mounted(store: Store, bucket: Bucket, source: Source, row: Version) -> None:
+    is_doubtful = findings_of(bucket).held or status.read(store, bucket).scan_error
+    if is_doubtful or not _has_other_objects(store, source, row):
+        raise OriginUnavailable("objects are missing, and the origin may be unmounted or emptied")
 
 
 def _has_other_objects(store: Store, source: Source, row: Version) -> bool:

@@ -9,13 +9,15 @@ from typing import NamedTuple
 from bleepstore.core import lookup
 from bleepstore.core.buckets.crud import is_public
 from bleepstore.core.buckets.origin_rules import attached_buckets
+from bleepstore.core.hooks import NodeUpgrades
+from bleepstore.core.mode import RESTORED
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import READ_ONLY
-from bleepstore.domain.config.origins import Attachment, Copy, State, findings_of
+from bleepstore.domain.config.origins import Attachment, Copy, State, findings_of, writes_of
 from bleepstore.domain.errors import InvalidBucketState, NoSuchBucket
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata.base import attempts_at
-from bleepstore.origins import status
+from bleepstore.origins import marks, status
 from bleepstore.origins.access import origins_of
 from bleepstore.origins.commands import require_attachment
 from bleepstore.origins.status import Action, Problem, ScanResult, Status
@@ -48,11 +50,14 @@ class Report(NamedTuple):
     unreadable: tuple[Problem, ...]
     scan_error: str | None
     copy_error: str | None
+    writable: bool
+    write_error: str | None
+    kept: tuple[str, ...]
     warnings: tuple[str, ...]
 
     @property
     def is_failing(self) -> bool:
-        return bool(self.scan_error or self.copy_error or self.unreadable)
+        return bool(self.scan_error or self.copy_error or self.write_error or self.unreadable)
 
 
 def of_store(store: Store, after: str = "") -> Iterator[Report]:
@@ -78,6 +83,8 @@ def of_bucket(store: Store, bucket: Bucket) -> Report:
     elif state is State.TAKEN_OVER and READ_ONLY in bucket.documents:
         state = State.FOLLOWING
     scan = found.scan or ScanResult()
+    settings = origins_of(store).settings_of(attachment.origin)
+    is_writable = bool(attachment.is_scanned and settings and settings.writable)
     return Report(
         bucket=bucket.name,
         origin=attachment.origin,
@@ -103,7 +110,10 @@ def of_bucket(store: Store, bucket: Bucket) -> Report:
         unreadable=found.unreadable,
         scan_error=_scan_error(store, bucket.name, attachment, found),
         copy_error=found.copy_error or None,
-        warnings=tuple(_warnings(store, bucket, state)),
+        writable=is_writable,
+        write_error=(_write_error(store, bucket) or None) if is_writable else None,
+        kept=writes_of(bucket).kept,
+        warnings=(*_warnings(store, bucket, state), *(_warnings_about_writes(bucket) if is_writable else ())),
     )
 
 
@@ -129,8 +139,28 @@ def _warnings(store: Store, bucket: Bucket, state: State) -> Iterator[str]:
             yield f"Only the origin has the names that were excluded: {', '.join(patterns)}"
 
 
+def _warnings_about_writes(bucket: Bucket) -> Iterator[str]:
+    known = writes_of(bucket)
+    if known.is_marked and not known.obstacle and (kinds := marks.unenforced(known.conditions)):
+        yield (
+            f"The origin ignores the condition of {kinds}. Clients' conditions get NotImplemented there, and a change "
+            "that another program makes at the same moment can be lost."
+        )
+    if known.kept:
+        yield (
+            f"Writes have displaced files that other programs had just changed, such as {known.kept[0]!r}. Move them "
+            "back, or delete them."
+        )
+
+
+def _write_error(store: Store, bucket: Bucket) -> str:
+    if not store.features[NodeUpgrades].know_writable_origins():
+        return marks.OLD_NODES
+    return store.mode.why(RESTORED) or writes_of(bucket).obstacle
+
+
 def _scan_error(store: Store, name: str, attachment: Attachment, found: Status) -> str | None:
-    if attachment.state is not State.DETACHED and attachment.origin not in origins_of(store).configured:
+    if attachment.state is not State.DETACHED and origins_of(store).settings_of(attachment.origin) is None:
         return f"The origin {attachment.origin} is not configured on this server. Add it to storage.origins."
     if found.is_suspended(attachment):
         return (

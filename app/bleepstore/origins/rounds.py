@@ -9,8 +9,8 @@ from typing import Any, Final, Literal
 from bleepstore.core.durable_jobs.rounds import Round, Superseded
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
-from bleepstore.domain.config.names import ORIGIN, ORIGIN_FINDINGS
-from bleepstore.domain.config.origins import Attachment, attachment_of, findings_of
+from bleepstore.domain.config.names import ORIGIN, ORIGIN_FINDINGS, ORIGIN_WRITES
+from bleepstore.domain.config.origins import Attachment, Findings, Writes, attachment_of, findings_of, writes_of
 from bleepstore.domain.errors import ConditionalRequestConflict
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Bucket
@@ -79,16 +79,20 @@ class OriginRound(Round[Status]):
 
     def note(self, **changes: Any) -> None:
         """Update fields of the bucket's `Findings` document."""
+        self._note(ORIGIN_FINDINGS, findings_of, changes)
+
+    def note_writes(self, **changes: Any) -> None:
+        self._note(ORIGIN_WRITES, writes_of, changes)
+
+    def _note(self, kind: str, read: Callable[[Bucket], Findings | Writes], changes: dict[str, Any]) -> None:
         for _ in attempts_at("the bucket's origin"):
             bucket = self.confirm()
-            old = findings_of(bucket)
+            old = read(bucket)
             new = old._replace(**changes)
             if new == old:
                 return
             with suppress(ConditionalRequestConflict):
-                self.store.metadata.put_document(
-                    bucket.name, ORIGIN_FINDINGS, new.dump(), new_op_id(), bucket.generation
-                )
+                self.store.metadata.put_document(bucket.name, kind, new.dump(), new_op_id(), bucket.generation)
                 return
 
     def _change(self, edit: Callable[[Status], Status]) -> Status:

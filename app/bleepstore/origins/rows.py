@@ -8,15 +8,17 @@ from typing import Final
 from bleepstore.core.feed.describe import op_id, removal_op_id
 from bleepstore.core.integrity.expected import is_md5_etag
 from bleepstore.core.store import Store
-from bleepstore.domain.config.names import FIRST_SCAN, ORIGIN
+from bleepstore.domain.config.names import FIRST_SCAN, ORIGIN, ORIGIN_WRITES
 from bleepstore.domain.config.origins import Attachment, State, new_reference, origin_and_token
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import check_key
-from bleepstore.domain.types import NULL_VERSION, Bucket, Content, Guard, NewVersion, Removal, Version
+from bleepstore.domain.types import NULL_VERSION, Bucket, Content, Guard, NewVersion, Removal, Tags, Version
 from bleepstore.origins.sources.base import Description, Entry, Source
 
 # A time further ahead is replaced by the current time, or the key's next versions would inherit it.
 AHEAD_MAX_MS: Final = 3_600_000
+# A write gets the time of a service's answer, whose clock may be this far behind the one that dates its objects.
+WRITE_SKEW_MAX_MS: Final = 2_000
 
 _EMPTY_ETAG: Final = md5(usedforsecurity=False).hexdigest()
 _EMPTY: Final = Content(is_inline=True, inline=b"")
@@ -28,6 +30,21 @@ def has_content(row: Version, entry: Entry) -> bool:
     if ref := row.content.origin_ref:
         return origin_and_token(ref)[1] == entry.token
     return not row.size_bytes or row.etag in (entry.etag, _derived_etag(entry))
+
+
+def describe(source: Source, key: str, row: Version | None) -> Description | None:
+    """Like `Source.describe`. A directory's folder is an object only while it has the row that a client has written."""
+    if row is not None and not row.size_bytes and source.has_folder(key):
+        return Description(Entry(key, modified_ms=row.modified_ms), row.attributes)
+    return source.describe(key)
+
+
+def content_of(origin: str, entry: Entry) -> Content:
+    return Content(new_reference(origin, entry.token)) if entry.size_bytes else _EMPTY
+
+
+def modified_ms_of(entry: Entry, now_ms: int) -> int:
+    return now_ms if is_ahead(entry, now_ms) else max(entry.modified_ms, 0)
 
 
 def is_copy(row: Version) -> bool:
@@ -56,13 +73,15 @@ class Rows:
         self._origin = attachment.origin
         self._operation = FIRST_SCAN if attachment.state is State.INDEXING else ORIGIN
         self._now_ms = store.now_ms()
+        self._is_written = ORIGIN_WRITES in bucket.documents
 
     def matches(self, row: Version, entry: Entry) -> bool:
         """Return whether a listing shows no change. Times are compared in seconds, which is all that a HEAD reports."""
         if not entry.etag and is_copy(row) and is_md5_etag(row.etag):  # Google lists some objects without their MD5
             return (row.size_bytes, row.modified_ms) == (entry.size_bytes, entry.modified_ms)
         is_same_second = row.modified_ms // 1_000 == max(entry.modified_ms, 0) // 1_000
-        return has_content(row, entry) and (is_same_second or is_ahead(entry, self._now_ms))
+        is_older = self._is_written and entry.modified_ms < row.modified_ms + WRITE_SKEW_MAX_MS
+        return has_content(row, entry) and (is_same_second or is_older or is_ahead(entry, self._now_ms))
 
     def keeps_copy(self, row: Version, entry: Entry, source: Source) -> bool:
         """Return whether a row's copy still has the entry's content.
@@ -76,26 +95,29 @@ class Rows:
     def publication(self, found: Description, row: Version | None, source: Source) -> tuple[NewVersion, str] | None:
         """Return the version to publish and its operation id, or None if `row` is up to date.
 
-        If `row` has a copy of the same bytes, the new version keeps that copy.
+        If `row` has a copy of the same bytes, the new version keeps that copy. In a bucket that clients have written
+        to, it keeps what only the row holds, for as long as the token is the same.
         """
         bucket = self._bucket
         entry = found.entry
         checksum = found.checksum
         etag = (entry.etag or _derived_etag(entry)) if entry.size_bytes else _EMPTY_ETAG
+        owner_id, acl = bucket.owner_id, None
+        if row and self._is_written and has_content(row, entry) and not is_copy(row):
+            found = _with_unheld(found, row, source)
+            etag, checksum, owner_id, acl = row.etag, row.checksum, row.owner_id, row.acl
         described = (etag, found.attributes, found.tags)
         if row and self.matches(row, entry) and (row.etag, row.attributes, row.tags) == described:
             return None
-        if not entry.size_bytes:
-            content = _EMPTY
-        elif row and self.keeps_copy(row, entry, source):
+        if row and self.keeps_copy(row, entry, source):
             content, checksum = row.content, row.checksum
         else:
-            content = Content(new_reference(self._origin, entry.token))
+            content = content_of(self._origin, entry)
         new = NewVersion(
-            bucket=bucket.name, key=entry.key, version_id=NULL_VERSION, owner_id=bucket.owner_id,
+            bucket=bucket.name, key=entry.key, version_id=NULL_VERSION, owner_id=owner_id, acl=acl,
             created_ms=self._now_ms, size_bytes=entry.size_bytes, etag=etag, content=content,
             attributes=found.attributes, tags=found.tags, checksum=checksum, guard=self._guard(row),
-            modified_ms=self._now_ms if is_ahead(entry, self._now_ms) else max(entry.modified_ms, 0),
+            modified_ms=modified_ms_of(entry, self._now_ms),
         )  # fmt: skip
         return new, op_id(
             self._store, bucket, entry.key, size_bytes=entry.size_bytes, etag=etag, operation=self._operation,
@@ -114,6 +136,23 @@ class Rows:
 
     def _guard(self, row: Version | None) -> Guard:
         return Guard(self._bucket.id, self._bucket.generation, None if row is None else row.sequence)
+
+
+def _with_unheld(found: Description, row: Version, source: Source) -> Description:
+    """Add to an object's description what its row holds, and the origin cannot."""
+
+    def merged(own: Tags, theirs: Tags, prefix: str) -> Tags:
+        pairs = {name: value for name, value in own if not source.can_hold(prefix + name.lower(), value)} | dict(theirs)
+        return own if pairs == dict(own) else tuple(pairs.items())
+
+    attributes = row.attributes
+    if source.attributes_of(row.key) is None:  # otherwise, the origin's are only a guess
+        attributes = attributes._replace(
+            headers=merged(attributes.headers, found.attributes.headers, ""),
+            user_metadata=merged(attributes.user_metadata, found.attributes.user_metadata, "x-amz-meta-"),
+        )
+    is_same = dict(row.tags) == dict(found.tags) or not (found.tags or source.can_hold_tags(row.tags))
+    return found._replace(attributes=attributes, tags=row.tags if is_same else found.tags)
 
 
 def _derived_etag(entry: Entry) -> str:

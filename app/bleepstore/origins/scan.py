@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
@@ -16,14 +16,16 @@ from zlib import crc32
 from bleepstore import runtime
 from bleepstore.core import iterate
 from bleepstore.domain.config.origins import Fingerprint, State, findings_of
-from bleepstore.domain.errors import PreconditionFailed, S3Error
+from bleepstore.domain.errors import PreconditionFailed, S3Error, SlowDown
 from bleepstore.domain.names import KEY_MAX_BYTES
 from bleepstore.domain.types import Content, ListQuery, NewVersion, Version
 from bleepstore.metadata.base import BlobCondemned, attempts_at
+from bleepstore.origins import marks
+from bleepstore.origins.access import origins_of
 from bleepstore.origins.exclusions import is_dot_file, is_export, may_be_export
 from bleepstore.origins.listing import SortedListing
 from bleepstore.origins.rounds import OriginRound
-from bleepstore.origins.rows import Rows, has_content, is_ahead, is_copy, is_key
+from bleepstore.origins.rows import Rows, describe, has_content, is_ahead, is_copy, is_key
 from bleepstore.origins.sources.base import Description, Entry, Source, Unreadable
 from bleepstore.origins.status import EXAMPLES_MAX, Depth, Problem, Request, ScanResult, log, log_skipped
 from bleepstore.origins.tallies import Excluded, Missing
@@ -43,13 +45,15 @@ class Pair(NamedTuple):
 
 
 class Scan:
-    def __init__(self, round_: OriginRound, source: Source, request: Request, scratch_dir: str | None) -> None:
+    def __init__(self, round_: OriginRound, source: Source, request: Request, *, is_in_place: bool) -> None:
+        """If a writable origin `is_in_place`, clients are writing to it."""
+        self._is_in_place = is_in_place
         self._round = round_
         self._source = source
         self._request = request
         self._store = round_.store
         self._known = findings_of(round_.confirm())
-        self._listing = SortedListing(scratch_dir)
+        self._listing = SortedListing(origins_of(self._store).scratch_dir)
         self._counts = Counter[str]()
         self._skipped: list[Problem] = []
         self._fingerprint = Fingerprint()
@@ -70,7 +74,8 @@ class Scan:
             self._compare()
             listing_ms = round((self._store.monotonic() - began_s) * 1_000)
             round_.record(lambda old: old._replace(listing_ms=listing_ms))
-            doubt = None if self._request.accepts_deletions else self._missing.doubt(round_.bucket, counts["objects"])
+            doubt = self._missing.doubt(round_.bucket, counts["objects"], is_in_place=self._is_in_place)
+            doubt = None if self._request.accepts_deletions else doubt
             self._is_held = doubt is not None
             held = self._missing.sample(adds_keys=bool(counts["new"])) if doubt else self._known.held
             # Store what to hide and hold back before any row changes (I17).
@@ -86,6 +91,8 @@ class Scan:
         )
         self._record_result()
         if doubt:
+            if self._source.settings.writable:
+                round_.note_writes(obstacle=doubt.message)
             raise doubt
 
     def _record_result(self) -> None:
@@ -148,13 +155,27 @@ class Scan:
 
     def _update(self) -> None:
         different = filter(partial(self._differs, self._rows()), self._pairs("indexing"))
-        look_up = partial(self._store.metadata.look_up, self._round.bucket.name)
         while batch := list(islice(different, BATCH_KEYS)):
-            for _ in attempts_at("the bucket's objects"):
-                conflicts = set(self._commit(batch))
-                batch = [each._replace(row=look_up(each.key).version) for each in batch if each.key in conflicts]
-                if not batch:
-                    break
+            if self._is_in_place:
+                runtime.gather([partial(self._update_locked, each) for each in batch], REQUESTS_AT_ONCE)
+            else:
+                self._update_all(batch)
+
+    def _update_locked(self, pair: Pair) -> None:
+        """Update a key that a client may have changed since the listing, or may be changing now."""
+        bucket = self._round.bucket
+        with suppress(SlowDown), origins_of(self._store).locks.locked(self._store, bucket, pair.key):
+            row = self._store.metadata.look_up(bucket.name, pair.key).version
+            if (row and row.sequence) == (pair.row and pair.row.sequence):  # otherwise, a request has just indexed it
+                self._update_all([pair._replace(row=row)])
+
+    def _update_all(self, batch: Sequence[Pair]) -> None:
+        look_up = partial(self._store.metadata.look_up, self._round.bucket.name)
+        for _ in attempts_at("the bucket's objects"):
+            conflicts = set(self._commit(batch))
+            batch = [each._replace(row=look_up(each.key).version) for each in batch if each.key in conflicts]
+            if not batch:
+                break
 
     def _differs(self, rows: Rows, pair: Pair) -> bool:
         key, entry, row = pair
@@ -179,6 +200,8 @@ class Scan:
             publication = rows.publication(found, row, self._source) if found else None
             if publication and not self._is_held_back(row, publication[0]):
                 fresh.append((row, publication))
+        if self._is_in_place and (gone or fresh):
+            marks.require_in_place(self._round.bucket, self._source)
         removed = metadata.remove_all([rows.removal(row) for row in gone])
         published = metadata.publish_each([new for _, new in fresh])
         conflicts = []
@@ -201,7 +224,7 @@ class Scan:
             if self._excluded.covering(key):
                 described.append((row, None) if row and not is_copy(row) else None)
                 continue
-            is_new = entry is not None and row is None
+            is_new = entry is not None and row is None and not self._is_in_place
             attributes = self._source.attributes_of(key) if is_new else None
             if entry is None or attributes is None:
                 questions.append(partial(self._ask, key, entry, row))
@@ -213,11 +236,13 @@ class Scan:
 
     def _ask(self, key: str, entry: Entry | None, row: Version | None) -> Described | None:
         try:
-            found = self._source.describe(key)
+            found = describe(self._source, key, row)
         except Unreadable as error:
             self._skip(key, error.reason)
             return None
-        if entry and not found:  # leave the removal to the next scan, which checks how many objects are missing
+        if (
+            entry and not found and not self._is_in_place
+        ):  # leave the removal to the next scan, which checks how many objects are missing
             self._skip(key, "it was listed, but then not found")
             return None
         if found and entry and found.entry.token == entry.token:  # the next listing must match the row's time
@@ -282,7 +307,10 @@ class Scan:
         for number, pair in enumerate(runtime.paced(_merged(iter(self._listing), rows))):
             if not number % BATCH_KEYS:
                 self._round.progress(activity, min(number, total), total)
-            yield pair
+            if pair.entry is None and pair.row and pair.key.endswith("/") and self._source.has_folder(pair.key):
+                yield pair._replace(entry=Entry(pair.key, modified_ms=pair.row.modified_ms))
+            else:
+                yield pair
 
 
 def including(fingerprint: Fingerprint, page: Sequence[Entry], now_ms: int) -> Fingerprint:

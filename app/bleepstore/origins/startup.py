@@ -11,6 +11,7 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.minio.data_dir import why_no_origin
+from bleepstore.config.paths.description import origin_location
 from bleepstore.config.values.origins import Origin
 from bleepstore.core.buckets.crud import BucketSpec
 from bleepstore.core.buckets.defaults import StartupOrigins
@@ -18,10 +19,11 @@ from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.buckets.policy import canned
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
-from bleepstore.domain.config.origins import attachment_of
-from bleepstore.domain.errors import NoSuchBucket, S3Error
+from bleepstore.domain.config.origins import Attachment, Copy, attachment_of
+from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import Bucket
 from bleepstore.origins import commands, status
+from bleepstore.origins.gateway import STATE
 from bleepstore.origins.sources.base import OriginUnavailable
 from bleepstore.origins.sources.factory import source_for
 from bleepstore.util import extras
@@ -36,10 +38,16 @@ def check(config: Config, store: Store) -> Iterator[str]:
 
     If a bucket already uses an origin, the server starts even while that origin is unavailable.
     """
-    in_use = {attachment.origin for _, attachment in attached_buckets(store)}
+    attached = list(attached_buckets(store))
+    in_use = {attachment.origin for _, attachment in attached}
     for origin in config.storage.origins:
         _check_client(origin, config)
-        bucket = _find(store, origin.attach_as) if origin.attach_as else None
+        if origin.gateway and STATE.read(store.metadata).location == origin_location(origin):
+            in_use.add(origin.name)
+        if origin.writable:
+            _check_never_copied(origin, attached)
+        in_use |= {origin.name for each in in_use if each.startswith(f"{origin.name}/")}
+        bucket = commands.find_bucket(store, origin.attach_as) if origin.attach_as else None
         if bucket:
             _check_existing(origin, bucket)
         elif origin.attach_as and store.mode.refusal(Effect.CHANGE):
@@ -67,7 +75,7 @@ def attach_missing(config: Config, store: Store, owner_id: str) -> None:
     """Create the missing buckets. Raises: S3Error."""
     access = {each.name: each.access for each in config.server.default_buckets}
     for name, origin in store.features[StartupOrigins].items():
-        if _find(store, name) is None:
+        if commands.find_bucket(store, name) is None:
             policy = canned(access[name], name) if access.get(name) else None
             commands.attach(store, BucketSpec(name, owner_id, policy=policy), origin)
 
@@ -85,12 +93,6 @@ def attach_in_cluster(config: Config, store: Store, owner_id: str) -> None:
             logged = reason
             status.log.warning("origin.attach_waits", extra={"reason": reason})
         runtime.sleep(RETRY_S)
-
-
-def _find(store: Store, name: str) -> Bucket | None:
-    with suppress(NoSuchBucket):
-        return store.metadata.bucket(name)
-    return None
 
 
 def _check_client(origin: Origin, config: Config) -> None:
@@ -120,13 +122,31 @@ def _check_existing(origin: Origin, bucket: Bucket) -> None:
         )
 
 
+def _check_never_copied(origin: Origin, attached: list[tuple[Bucket, Attachment]]) -> None:
+    for bucket, attachment in attached:
+        if (
+            attachment.origin.partition("/")[0] == origin.name
+            and attachment.is_scanned
+            and attachment.copy is not Copy.NEVER
+        ):
+            raise ConfigError(
+                f"the origin {origin.name} cannot be writable, because the bucket {bucket.name} copies its objects. "
+                f"First run `bleepstore admin origin attach {bucket.name} {attachment.origin} --copy never`"
+            )
+
+
 def _check_directory(origin: Origin) -> None:
     try:
         os.scandir(origin.path).close()
     except OSError as error:
-        if origin.attach_as:
+        if origin.attach_as or origin.gateway:
             raise ConfigError(
                 f"the origin {origin.name} cannot be read by user {os.geteuid()}: {origin.path}: {error.strerror}"
             ) from None
+    else:
+        if origin.writable and not os.access(origin.path, os.W_OK, effective_ids=True):
+            raise ConfigError(
+                f"the origin {origin.name} is writable, but user {os.geteuid()} cannot write to {origin.path}"
+            )
     if reason := why_no_origin(origin.path):
         raise ConfigError(f"the origin {origin.name} cannot be served: {reason}")

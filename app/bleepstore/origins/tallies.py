@@ -43,7 +43,10 @@ class Missing:
         push = heappush if len(self._sample) < SAMPLE_KEYS else heappushpop
         push(self._sample, (crc32(row.key.encode()), row.key))
 
-    def doubt(self, bucket: Bucket, objects: int) -> Refused | None:
+    def doubt(self, bucket: Bucket, objects: int, *, is_in_place: bool) -> Refused | None:
+        """If the origin `is_in_place`, its mark has shown that it is mounted, and only copies could be lost."""
+        if is_in_place and not self._has_copies:
+            return None
         count = self._count
         are_most = count > objects / 2 and (count == objects or count > UNCONFIRMED_DELETIONS_MAX)
         # The right disk is back; the missing keys came from another.

@@ -11,7 +11,7 @@ from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.durable_jobs.rounds import Superseded
 from bleepstore.core.durable_jobs.runner import DurableJob, JobKind
 from bleepstore.core.store import Store
-from bleepstore.domain.config.origins import Attachment, Copy, State, findings_of
+from bleepstore.domain.config.origins import Attachment, Copy, State, findings_of, writes_of
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket
@@ -26,6 +26,7 @@ from bleepstore.runtime.back_off import pause_after
 
 SCAN_EVERY_S: Final = 300
 DIRECTORY_SCAN_EVERY_S: Final = 10
+AWAITED_SCAN_EVERY_S: Final = 10  # while a writable origin refuses writes
 IDLE_FACTOR: Final = 20  # an automatic pause is at least this many times as long as a listing
 COUNT_EVERY_S: Final = 3_600  # how often to count the uncopied objects of a bucket that is not scanned
 RETRY_S: Final = (2.0, 300.0)  # the pause after a failure doubles from the first value to the second
@@ -47,6 +48,7 @@ class OriginJob(DurableJob):
             if bucket.id != self._bucket.id:
                 return inf
             if attachment := rules_of(bucket).attachment:
+                self._bucket = bucket
                 return self._wait_s(attachment, status.read(self.store, bucket), _is_held(bucket))
         return inf
 
@@ -71,7 +73,7 @@ class OriginJob(DurableJob):
             self._idle_since_s = now_s
         if found.request is not None:
             return 0.0
-        if found.is_suspended(attachment) or attachment.origin not in origins_of(self.store).configured:
+        if found.is_suspended(attachment) or origins_of(self.store).settings_of(attachment.origin) is None:
             return inf
         has_more_to_copy = found.copy_after and attachment.copy is Copy.ALL
         may_copy = not (found.failures or is_held)
@@ -80,20 +82,33 @@ class OriginJob(DurableJob):
         return self._idle_since_s + self._pause_s(attachment, found) - now_s
 
     def _pause_s(self, attachment: Attachment, found: Status) -> float:
-        settings = origins_of(self.store).configured.get(attachment.origin)
+        settings = origins_of(self.store).settings_of(attachment.origin)
         listing_s = found.listing_ms / 1_000
         shortest_s = DIRECTORY_SCAN_EVERY_S if settings and settings.backend == "directory" else SCAN_EVERY_S
         pause_s = attachment.scan_every_s or max(shortest_s, IDLE_FACTOR * listing_s)
-        if not _scans_by_itself(attachment):
+        if not self._scans_by_itself(attachment):
             pause_s = COUNT_EVERY_S
+        if self._awaits_writes(attachment):
+            pause_s = min(pause_s, max(AWAITED_SCAN_EVERY_S, IDLE_FACTOR * listing_s))
         if found.failures:
             retry_s = max(pause_after(found.failures, *RETRY_S), listing_s)
             return min(pause_s, retry_s)
         return pause_s
 
+    def _scans_by_itself(self, attachment: Attachment) -> bool:
+        is_due = attachment.state is State.INDEXING or self._awaits_writes(attachment)
+        return is_due or (attachment.is_scanned and attachment.scan_every_s != 0)
+
+    def _awaits_writes(self, attachment: Attachment) -> bool:
+        """Return whether a writable origin needs another scan before it accepts writes."""
+        settings, known = origins_of(self.store).settings_of(attachment.origin), writes_of(self._bucket)
+        return bool(
+            attachment.is_scanned and settings and settings.writable and (known.obstacle or not known.is_marked)
+        )
+
     def _work(self, round_: OriginRound) -> None:
         asked = round_.status.request
-        request = asked or Request(Action.SCAN, Depth.QUICK if _scans_by_itself(round_.attachment) else Depth.NONE)
+        request = asked or Request(Action.SCAN, Depth.QUICK if self._scans_by_itself(round_.attachment) else Depth.NONE)
         try:
             ACTIONS[request.action](round_, request)
             if asked is not None:
@@ -134,7 +149,3 @@ def _is_held(bucket: Bucket) -> bool:
     """Return whether scans suspect that the wrong disk is mounted as the origin. Its files are not copied then."""
     attachment = rules_of(bucket).attachment
     return bool(attachment and attachment.is_scanned and findings_of(bucket).held)
-
-
-def _scans_by_itself(attachment: Attachment) -> bool:
-    return attachment.state is State.INDEXING or (attachment.is_scanned and attachment.scan_every_s != 0)

@@ -132,6 +132,17 @@ def spawn(function: Callable[..., object], *args: Any) -> None:
         _gevent.spawn(function, args)
 
 
+def begin_greenlet[R](function: Callable[[], R]) -> Callable[[float], R | None]:
+    """Start a function in the background, or outside a worker's hub run it at once.
+
+    Return a callable that waits up to some seconds for its result or its exception, and otherwise returns None.
+    """
+    if (hub := own_hub()) is not None:
+        return hub.begin(function)
+    result = function()
+    return lambda _: result
+
+
 def after_turn(function: Callable[[], object]) -> None:
     """Call a function at the end of the gevent hub's current loop iteration.
 

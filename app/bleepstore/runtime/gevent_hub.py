@@ -45,6 +45,28 @@ class GeventHub:
     def spawn(self, function: Callable[..., object], args: tuple[Any, ...]) -> None:
         self._api.spawn(function, *args)
 
+    def begin[R](self, function: Callable[[], R]) -> Callable[[float], R | None]:
+        """See `runtime.begin_greenlet`."""
+        results: list[R] = []
+        errors: list[BaseException] = []
+        ended = self._event_class()
+
+        def run() -> None:
+            try:
+                results.append(function())
+            except BaseException as error:
+                errors.append(error)
+            ended.set()
+
+        def wait(wait_max_s: float) -> R | None:
+            ended.wait(wait_max_s)
+            if errors:
+                raise errors[0]
+            return results[0] if results else None
+
+        self._api.spawn(run)
+        return wait
+
     def wait_for_next_tick(self) -> None:
         """Wait until the event loop has polled all sockets once. gevent's `sleep(0)` may return before that."""
         if self.current() is self.hub:

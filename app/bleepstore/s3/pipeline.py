@@ -75,6 +75,12 @@ _WITH_BYTES = {Needs.VERSION: False, Needs.CONTENT: True}
 _READS = ("GET", "HEAD")
 _READ = Effect.READ
 
+# The operations on objects that a bucket with a writable origin supports.
+_WRITTEN_THROUGH = frozenset({
+    "PutObject", "CopyObject", "DeleteObject", "DeleteObjects", "PutObjectTagging", "DeleteObjectTagging", "PutObjectAcl",
+    "CreateMultipartUpload", "UploadPart", "UploadPartCopy", "CompleteMultipartUpload", "AbortMultipartUpload",
+})  # fmt: skip
+
 _log = logging.getLogger("bleepstore.s3")
 
 
@@ -476,6 +482,7 @@ def _admit_and_report(request: S3Request, on_authorised: Callable[[S3Request], N
 def _write(request: S3Request) -> S3Response:
     changes_objects = request.target.key is not None or request.rule.operation == "DeleteObjects"
     if changes_objects and request.looked_up is not None and not request.rule.authorises_itself:
-        require_writable(request.looked_up.bucket)
+        operation = request.rule.operation
+        require_writable(request.store, request.looked_up.bucket, None if operation in _WRITTEN_THROUGH else operation)
     response: S3Response = call_writing(request, request.rule.view)
     return response

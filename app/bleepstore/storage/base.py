@@ -13,7 +13,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from types import TracebackType
-from typing import Self
+from typing import Protocol, Self
 
 from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable
@@ -141,6 +141,19 @@ class RoomWriter(BlobWriter):
 
     @abstractmethod
     def wrote(self, count: int) -> None: ...
+
+
+class BlobSink(Protocol):
+    """The part of `ObjectStorage` that receiving a body needs."""
+
+    threads: runtime.Threads
+    has_checksums: bool
+    needs_scrub: bool
+    heals: bool
+
+    def create(self, size_hint: int | None = None) -> BlobWriter: ...
+
+    def writer_bytes(self) -> int: ...
 
 
 class ObjectStorage(ABC):

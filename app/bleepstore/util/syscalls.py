@@ -47,6 +47,9 @@ _SO_NWRITE: Final = 0x1024  # on macOS
 _FALLOC_FL_KEEP_SIZE: Final = 1
 _FALLOC_FL_PUNCH_HOLE: Final = 2
 _MFD_CLOEXEC: Final = 1
+_RENAME_NOREPLACE: Final = 1
+_RENAME_EXCHANGE: Final = 2
+_ACL: Final = "system.posix_acl_access"
 _M_ARENA_MAX: Final = -8
 
 
@@ -104,6 +107,44 @@ def allocate(fd: int, size_bytes: int) -> int:
 def syncfs(fd: int) -> None:
     """Make everything durable that has been written to the file system of an open file. Only Linux can."""
     _call_on_linux("syncfs", fd)
+
+
+def exchange(folder_fd: int, name: bytes, other_folder_fd: int, other_name: bytes) -> None:
+    """Atomically swap two entries. Only Linux can, and not on every file system."""
+    _call_on_linux("renameat2", folder_fd, name, other_folder_fd, other_name, _RENAME_EXCHANGE)
+
+
+def rename_unless_taken(folder_fd: int, name: bytes, new_folder_fd: int, new_name: bytes) -> None:
+    """Rename an entry, or raise FileExistsError. Only Linux can, and not on every file system."""
+    _call_on_linux("renameat2", folder_fd, name, new_folder_fd, new_name, _RENAME_NOREPLACE)
+
+
+def open_unnamed(folder_fd: int, mode: int) -> int | None:
+    """Create a file that has no name until `link_unnamed`. Return None if the file system cannot."""
+    if HAS_PROC and hasattr(os, "O_TMPFILE"):
+        with _if_supported():
+            return os.open(".", os.O_TMPFILE | os.O_WRONLY, mode, dir_fd=folder_fd)
+    return None
+
+
+def link_unnamed(fd: int, folder_fd: int, name: bytes) -> None:
+    os.link(b"/proc/self/fd/%d" % fd, name, dst_dir_fd=folder_fd, follow_symlinks=True)
+
+
+def path_of(fd: int) -> str:
+    """Return the present path of an open file, or "" if the system does not tell."""
+    return os.readlink(f"/proc/self/fd/{fd}") if HAS_PROC else ""
+
+
+def copy_acl(folder_fd: int, name: bytes, fd: int) -> None:
+    """Give an open file the POSIX ACL of a folder's entry, or none if that has none. Only Linux has these."""
+    if HAS_PROC and hasattr(os, "getxattr"):
+        with _if_supported():
+            path = b"/proc/self/fd/%d/%s" % (folder_fd, name)
+            if _ACL in os.listxattr(path, follow_symlinks=False):
+                os.setxattr(fd, _ACL, os.getxattr(path, _ACL, follow_symlinks=False))
+            elif _ACL in os.listxattr(fd):
+                os.removexattr(fd, _ACL)
 
 
 def punch_hole(fd: int, offset: int, length: int) -> None:

@@ -10,7 +10,7 @@ from urllib.parse import quote, urlencode
 
 from bleepstore.auth.disabled import DisabledAuthenticator
 from bleepstore.core.feed.state import FeedState
-from bleepstore.core.hooks import Confirmation, NodeUpgrades
+from bleepstore.core.hooks import Confirmation, GatewayRoot, NodeUpgrades
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.iterate import bucket_names
 from bleepstore.core.store import Store
@@ -86,7 +86,7 @@ class Workspace:
                 feed=FeedState(),
                 tasks=TaskRunner(),
                 # A starting node may not have heard from the others yet, so count them as upgraded.
-                features=store.features.without(Confirmation, NodeUpgrades),
+                features=store.features.without(Confirmation, NodeUpgrades, GatewayRoot),
             )
             yield Workspace(copied, self.by, unrecorded, is_rehearsal=True, prunes=self.prunes)
 

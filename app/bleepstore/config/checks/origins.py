@@ -13,8 +13,16 @@ from bleepstore.config.model import Config, Storage
 from bleepstore.config.paths.description import origin_location
 from bleepstore.config.paths.relative import STORAGE_PATHS, SearchDirs, joined
 from bleepstore.config.paths.spool import SPOOL_NAME, access_log_spool_dir
-from bleepstore.config.sources.readers import EXCLUDE_FLAGS, FILE, FLAG, ORIGIN_FLAGS
-from bleepstore.config.values.origins import ORIGINS_MAX, SERVICES, SETTING, Origin, Patterns, from_flag
+from bleepstore.config.sources.readers import EXCLUDE_FLAGS, FILE, FLAG, GATEWAY_FLAGS, ORIGIN_FLAGS, WRITABLE_FLAGS
+from bleepstore.config.values.origins import (
+    ORIGINS_MAX,
+    SERVICES,
+    SETTING,
+    Origin,
+    Patterns,
+    from_flag,
+    from_gateway_flag,
+)
 from bleepstore.util.mounts import contains
 
 _AT_AWS = re.compile(r" at https?://[^/]+\.amazonaws\.com$")  # all of its endpoints have the same buckets
@@ -26,12 +34,18 @@ def merged(
     """Return all origins with absolute paths, and record the flag as a source in `given`. Raises: ConfigError."""
     source = source_of(given, SETTING)
     found = {each.name: _absolute(each, search_dirs if given[SETTING].rank == FILE else None) for each in origins}
-    for text in overrides[ORIGIN_FLAGS].split("\0") if ORIGIN_FLAGS in overrides else ():
-        given[SETTING] = Given(None, f"{source} and --origin" if origins else "--origin", FLAG)
-        with errors_in("--origin", ConfigError):
-            origin = _absolute(from_flag(text), None)
-        if found.setdefault(origin.name, origin) != origin:
-            raise ConfigError(f"{given[SETTING].source}: two origins are named {origin.name}")
+    for flag, name, parse in (("--origin", ORIGIN_FLAGS, from_flag), ("--gateway", GATEWAY_FLAGS, from_gateway_flag)):
+        for text in overrides[name].split("\0") if name in overrides else ():
+            given[SETTING] = Given(None, f"{source} and {flag}" if origins else flag, FLAG)
+            with errors_in(flag, ConfigError):
+                origin = _absolute(parse(text), None)
+            if found.setdefault(origin.name, origin) != origin:
+                raise ConfigError(f"{given[SETTING].source}: two origins are named {origin.name}")
+    for name in overrides[WRITABLE_FLAGS].split("\0") if WRITABLE_FLAGS in overrides else ():
+        with errors_in("--origin-writable", ConfigError):
+            found[name] = _writable(found, name)
+    if len(gateways := [each.name for each in found.values() if each.gateway]) > 1:
+        raise ConfigError(f"{given[SETTING].source}: only one origin can be a gateway, not {' and '.join(gateways)}")
     if len(found) > ORIGINS_MAX:
         raise ConfigError(f"{given[SETTING].source}: expected at most {ORIGINS_MAX} origins")
     result = tuple(found.values())
@@ -48,11 +62,27 @@ def check_buckets(config: Config, given: Mapping[str, Given]) -> None:
     for each in config.storage.origins:
         if each.attach_as and (other := seen.setdefault(each.attach_as, each.name)) != each.name:
             raise ConfigError(f"{given[SETTING].source}: {other} and {each.name} are both attached as {each.attach_as}")
+    gateway = config.storage.gateway
     for bucket in config.server.default_buckets:
-        if bucket.name in seen and (bucket.is_versioned or bucket.is_locked):
+        if (bucket.name in seen or (gateway and gateway.writable)) and (bucket.is_versioned or bucket.is_locked):
             raise ConfigError(
                 f"{source_of(given, 'server.default_buckets')}: {bucket.name} follows an origin, so it cannot be "
                 "versioned or locked from the start"
+            )
+
+
+def check_writable(config: Config, given: Mapping[str, Given]) -> None:
+    """Refuse a writable origin in a store that could not keep its promises there. Raises: ConfigError."""
+    for origin in (each for each in config.storage.origins if each.writable):
+        if config.encryption.by_default is True:
+            raise ConfigError(
+                f"{source_of(given, 'encryption.by_default')}: the origin {origin.name} is writable, and its objects "
+                "are never encrypted. Remove one of the two settings"
+            )
+        if origin.path and config.is_cluster:
+            raise ConfigError(
+                f"{given[SETTING].source}: {origin.name}: a cluster cannot write to a directory, because no file system "
+                "that its nodes could share replaces files on a condition. Use a single server"
             )
 
 
@@ -79,10 +109,18 @@ def data_paths(config: Config) -> list[tuple[str, str]]:
     return own
 
 
+def _writable(origins: Mapping[str, Origin], name: str) -> Origin:
+    if (origin := origins.get(name)) is None:
+        raise ValueError(f"there is no origin named {name!r}. There are: {', '.join(origins) or 'none; add --origin'}")
+    if origin.backend in SERVICES and not origin.writable:
+        raise ValueError(f"{name} is a service, so set `writable: true` in its entry of storage.origins")
+    return replace(origin, writable=True)
+
+
 def _excluding(origins: tuple[Origin, ...], flags: list[str]) -> tuple[Origin, ...]:
     with errors_in("--origin-exclude", ConfigError):
         if not origins:
-            raise ValueError("there is no origin; add --origin or storage.origins")
+            raise ValueError("there is no origin; add --origin, --gateway or storage.origins")
         added = [pattern for each in flags for pattern in Patterns().parse(each)]
         return tuple(replace(each, exclude=Patterns().parse([*each.exclude, *added])) for each in origins)
 
@@ -117,8 +155,8 @@ def _check_data(directory: str, config: Config, data_dir: str) -> None:
         if path and (contains(directory, path) or contains(path, directory)):
             advice = "Keep the store elsewhere with --data-dir" if what == "data directory" else "Move one of them"
             raise ValueError(
-                f"{directory} overlaps the store's {what}, {os.path.abspath(path)}, but the server must never write to "
-                f"an origin. {advice}, so that neither is inside the other"
+                f"{directory} overlaps the store's {what}, {os.path.abspath(path)}, but the store's own files must stay "
+                f"out of an origin. {advice}, so that neither is inside the other"
             )
 
 

@@ -33,6 +33,9 @@ IN_DATA_DIR = {
 # In the overrides, the values of --origin, joined by NUL characters.
 ORIGIN_FLAGS = "origin_flags"
 EXCLUDE_FLAGS = "exclude_flags"  # the same for --origin-exclude
+WRITABLE_FLAGS = "writable_flags"  # for --origin-writable
+GATEWAY_FLAGS = "gateway_flags"  # for --gateway
+FLAGS_OF_ORIGINS = frozenset({ORIGIN_FLAGS, EXCLUDE_FLAGS, WRITABLE_FLAGS, GATEWAY_FLAGS})
 
 # Credentials that clients must also know.
 SHARED_CREDENTIALS = ("auth.access_key", "auth.secret_key", "observability.metrics_token")
@@ -222,7 +225,7 @@ def _is_not_ours(variable: str, value: str) -> bool:
 
 def _from_flags(settings: Mapping[str, Setting], overrides: Mapping[str, str]) -> dict[str, Given]:
     for name in overrides:
-        if name not in settings and name not in (DATA_DIR, ORIGIN_FLAGS, EXCLUDE_FLAGS):
+        if name not in settings and name not in (DATA_DIR, *FLAGS_OF_ORIGINS):
             raise unknown("command line", name, settings)
     return {name: Given(value, settings[name].flag, FLAG) for name, value in overrides.items() if name in settings}
 

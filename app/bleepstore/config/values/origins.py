@@ -1,8 +1,11 @@
-"""Parses `storage.origins`: existing buckets and directories that the server may read (docs/tasks/origins.md)."""
+"""Parses `storage.origins`: existing buckets and directories that the server serves (docs/tasks/origins.md)."""
 
 from __future__ import annotations
 
+import os
 import re
+from dataclasses import replace
+from fnmatch import fnmatchcase
 from typing import Any, Final
 
 from bleepstore.config.kinds import Choice, Flag, Kind, Text, TextList, fill, shown, walk
@@ -13,6 +16,7 @@ from bleepstore.domain.names import broken_bucket_rule
 from bleepstore.util.frozen import frozen_dataclass
 
 SETTING: Final = "storage.origins"
+GATEWAY: Final = "gateway"  # the name of the origin that --gateway adds
 ORIGINS_MAX: Final = 1_000
 PATTERNS_MAX: Final = 100
 PATTERN_MAX_CHARS: Final = 256
@@ -42,7 +46,7 @@ class Origin:
     exclude: tuple[str, ...] = ()  # patterns of the names that are not served
     include_backups: bool = False  # this product's backup repositories and exports are served too
     writable: bool = False  # clients' writes go through to it
-    gateway: bool = False  # each folder at its top is a writable bucket
+    gateway: bool = False  # each folder at its top is a bucket; unless the settings say otherwise, a writable one
 
     def __repr__(self) -> str:
         """Describe the origin for logs, without the sections that may contain secrets."""
@@ -75,6 +79,35 @@ def from_flag(text: str) -> Origin:
     return Origin(Text(_bucket_name).parse(bucket), "directory", path, attach_as=bucket)
 
 
+def from_gateway_flag(text: str) -> Origin:
+    """Parse the DIRECTORY of `--gateway`. Raises: ValueError."""
+    if "://" in text or not (path := FilePath().parse(text)):
+        raise ValueError(
+            "expected a directory; a bucket of another service goes into storage.origins, with `gateway: true`"
+        )
+    return Origin(GATEWAY, "directory", path, writable=True, gateway=True)
+
+
+def folder_of(gateway: Origin, folder: str) -> Origin:
+    """Return the origin of a gateway's bucket. A pattern applies from the root's top, and again from the folder's."""
+    patterns = (*gateway.exclude, *filter(None, (_below(folder, each) for each in gateway.exclude)))
+    origin = replace(gateway, name=f"{gateway.name}/{folder}", gateway=False, exclude=tuple(dict.fromkeys(patterns)))
+    if origin.path:
+        return replace(origin, path=os.path.join(origin.path, folder))
+    return fill(origin, {f"{origin.backend}.prefix": f"{getattr(origin, origin.backend).prefix}{folder}/"})
+
+
+def _below(folder: str, pattern: str) -> str:
+    """Return what a pattern for the root means in one of its folders, or "" if nothing."""
+    first, _, rest = pattern.removeprefix("./").lstrip("/").partition("/")
+    start, spans, end = first.partition("**")
+    if spans and first != spans and fnmatchcase(folder, f"{start}*") and (rest or pattern.startswith(("/", "./"))):
+        return f"**{end}/{rest}" if rest else f"/**{end}"
+    if not fnmatchcase(folder, first):
+        return ""
+    return f"/{rest or '*'}"
+
+
 def _origin(name: str, entry: object) -> Origin:
     if not re.fullmatch(_NAME, name):
         raise ValueError(
@@ -88,6 +121,7 @@ def _origin(name: str, entry: object) -> Origin:
     kinds |= dict.fromkeys(("anonymous", "verify_etags", "tags", "include_backups", "writable", "gateway"), Flag())
     values = values_of(name, entry, kinds | {"exclude": Patterns()})
     check_sections(name, values)
+    values.setdefault("writable", values.get("gateway", False))
     _check_values(name, values)
     return fill(blank, values | {key: url.rstrip("/") for key, url in values.items() if key.endswith("_url")})
 
@@ -119,3 +153,10 @@ def _check_values(name: str, values: dict[str, Any]) -> None:
         raise ValueError(f"{name}.aws: give both access_key_id and secret_access_key, or neither")
     if "anonymous" in given and (credentials := given.intersection(_CREDENTIALS)):
         raise ValueError(f"{name}: anonymous and {min(credentials)} cannot be combined")
+    if {"gateway", "attach_as"} <= given:
+        raise ValueError(f"{name}: gateway and attach_as cannot be combined, because each folder is a bucket")
+    if {"writable", "anonymous"} <= given:
+        raise ValueError(f"{name}: an anonymous origin cannot be writable. Give credentials, or set `writable: false`")
+    prefix = values.get(f"{backend}.prefix", "")
+    if given & {"writable", "gateway"} and prefix and not prefix.endswith("/"):
+        raise ValueError(f"{name}.{backend}.prefix must end with a slash, or keys could reach into its neighbours")

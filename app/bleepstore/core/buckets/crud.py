@@ -22,6 +22,7 @@ from bleepstore.core import placement
 from bleepstore.core.buckets.public_access import DefaultBlock
 from bleepstore.core.buckets.slashes import for_new_bucket
 from bleepstore.core.feed.describe import op_id
+from bleepstore.core.hooks import GatewayRoot
 from bleepstore.core.store import KnownUsers, Store
 from bleepstore.domain import acl as acls, special_buckets
 from bleepstore.domain.acl import Acl, GranteeType
@@ -82,6 +83,8 @@ class BucketSpec:
 def create_bucket(store: Store, spec: BucketSpec, more: Mapping[str, str] | None = None) -> None:
     """Create a bucket, with any `more` documents. An existing bucket is never changed.
 
+    In a gateway, a bucket without `more` is a new folder.
+
     If the caller already owns a bucket with this name, the call succeeds only if all of these are true:
 
     * The bucket is in us-east-1.
@@ -106,6 +109,11 @@ def create_bucket(store: Store, spec: BucketSpec, more: Mapping[str, str] | None
         check_grants(spec.acl, store.directory)
     if granted and spec.ownership == access.BUCKET_OWNER_ENFORCED:
         raise InvalidBucketAclWithObjectOwnership
+    gateway = None if more else store.features.get(GatewayRoot)
+    if gateway is not None:
+        if spec.has_object_lock:
+            raise InvalidBucketState("A gateway's bucket cannot have Object Lock.")
+        more = gateway.documents(store, spec.name)
     documents = {**store.features[DefaultBlock].documents, **_documents(spec), **(more or {})}
     if backend is not None:
         documents[placement.DOCUMENT] = placement.document(backend)
@@ -116,7 +124,10 @@ def create_bucket(store: Store, spec: BucketSpec, more: Mapping[str, str] | None
         versioning=versioning,
     )  # fmt: skip
     try:
-        store.metadata.create_bucket(new, op_id(store, new))
+        if gateway is None:
+            store.metadata.create_bucket(new, op_id(store, new))
+        else:
+            gateway.create(store, new, op_id(store, new))
     except BucketAlreadyOwnedByYou:
         bucket = _existing_bucket(store, spec.name)
         if bucket.region != FIRST_REGION or (spec.has_object_lock and DOCUMENT not in bucket.documents):
@@ -170,6 +181,16 @@ def _region_for(server_region: str, location: str | None) -> str:
             "sent to."
         )
     raise InvalidLocationConstraint(LocationConstraint=location)
+
+
+def delete_for_client(store: Store, bucket: Bucket) -> None:
+    """Do what DeleteBucket does. Raises: InvalidBucketState, and as `delete_bucket`."""
+    gateway = store.features.get(GatewayRoot)
+    if gateway is not None and gateway.has(bucket):
+        gateway.delete(store, bucket)
+    else:
+        special_buckets.rules_of(bucket).require_deletable()
+        delete_bucket(store, bucket.name)
 
 
 def delete_bucket(store: Store, name: str) -> None:

@@ -11,6 +11,7 @@ from bleepstore.config.model import Config
 from bleepstore.config.values.buckets import DefaultBucket
 from bleepstore.core.buckets import policy as bucket_policy
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket, put_versioning
+from bleepstore.core.hooks import GatewayRoot
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import (
     AccessDenied,
@@ -45,7 +46,7 @@ def ensure(store: Store, specs: Sequence[DefaultBucket], owner_id: str) -> None:
     _follow_changed_access(store, specs)
     for spec in specs:
         name = spec.name
-        if name in store.features[StartupOrigins]:  # attaching creates it
+        if name in store.features[StartupOrigins] or store.features.get(GatewayRoot) is not None:  # origins create it
             continue
         try:
             versioning = store.metadata.bucket(name).versioning

@@ -11,6 +11,7 @@ from bleepstore.domain.errors import InvalidArgument, QuotaExceeded
 from bleepstore.domain.identity_errors import NoSuchEntity
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.quotas import LIMIT_MAX, NO_LIMITS, Growth, Limits, Quota
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Upload
 
 PRECHECK_MIN_BYTES: Final = 1 << 20  # for bodies of this size or more, the quota is checked before the body is received
@@ -29,6 +30,8 @@ def set_bucket_quota(store: Store, bucket: str, max_bytes: int | None, max_objec
     """
     limits = _limits(max_bytes, max_objects)
     bucket_quota(store, bucket)  # raises if the engine has no quotas, so that no unenforced limit is stored
+    if limits != NO_LIMITS:
+        rules_of(store.metadata.bucket(bucket)).require_quota_allowed()
     text = None if limits == NO_LIMITS else quotas.dump(limits)
     store.metadata.put_document(bucket, quotas.DOCUMENT, text, new_op_id())
 

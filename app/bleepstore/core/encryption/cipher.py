@@ -27,7 +27,7 @@ from bleepstore.domain.encryption import CRC, FRAME_BYTES, TAG_BYTES, Seal, plai
 from bleepstore.domain.errors import DamagedData
 from bleepstore.domain.types import BlobRef, Body, FileSpan
 from bleepstore.runtime.transfer_memory import BUDGET
-from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobWriter, ObjectStorage, RoomWriter
+from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobSink, BlobWriter, ObjectStorage, RoomWriter
 from bleepstore.storage.buffers import BUFFER_BYTES, Buffers
 from bleepstore.util import page_cache, syscalls
 
@@ -145,7 +145,7 @@ class SealedStorage:
     Once the blob is committed, the attribute `seal` holds the blob's salt and the checksum of its ciphertext.
     """
 
-    def __init__(self, inner: ObjectStorage, data_key: bytes) -> None:
+    def __init__(self, inner: BlobSink, data_key: bytes) -> None:
         self.threads: runtime.Threads = inner.threads
         self.seal: Seal | None = None
         self._inner = inner

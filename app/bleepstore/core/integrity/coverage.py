@@ -11,18 +11,18 @@ from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.blocks import BlockHasher
 from bleepstore.domain.types import BlobRef
-from bleepstore.storage.base import ObjectStorage
+from bleepstore.storage.base import BlobSink
 
 # A smaller blob gets its checksums at its first range, because their commit would add noticeably to its upload.
 WRITTEN_ABOVE_BYTES: Final = 4 << 20
 
 
-def lacks_checksums(store: Store, storage: ObjectStorage) -> bool:
+def lacks_checksums(store: Store, storage: BlobSink) -> bool:
     """Return whether a backend may return damaged bytes."""
     return not storage.has_checksums or needs_scrub(store, storage)
 
 
-def needs_scrub(store: Store, storage: ObjectStorage) -> bool:
+def needs_scrub(store: Store, storage: BlobSink) -> bool:
     """Return whether a backend is on the store's own disks, and only the rows can reveal damage to its blobs."""
     if not storage.heals:
         return storage.needs_scrub
@@ -30,7 +30,7 @@ def needs_scrub(store: Store, storage: ObjectStorage) -> bool:
     return storage.needs_scrub or (inherited is not None and inherited.is_possible)
 
 
-def hasher_for(store: Store, storage: ObjectStorage, size_bytes: int | None) -> BlockHasher | None:
+def hasher_for(store: Store, storage: BlobSink, size_bytes: int | None) -> BlockHasher | None:
     """Return a hasher for a blob that is about to be written, or None if the blob gets no checksums now."""
     may_be_large = size_bytes is None or size_bytes > WRITTEN_ABOVE_BYTES
     return BlockHasher() if may_be_large and lacks_checksums(store, storage) else None

@@ -11,7 +11,9 @@ from contextlib import closing
 
 from bleepstore import runtime
 from bleepstore.core.encryption.selection import is_md5
+from bleepstore.core.feed.describe import bucket_of
 from bleepstore.core.integrity.expected import is_md5_etag
+from bleepstore.core.lookup import require_writable, write_through
 from bleepstore.core.objects import ingest
 from bleepstore.core.objects.read import chunks, open_content, verify_inline
 from bleepstore.core.objects.write import NewObject, Stored, publish, publish_received
@@ -22,8 +24,8 @@ from bleepstore.domain.encryption import BUCKET_KEY, Encryption, bucket_key_in
 from bleepstore.domain.errors import InternalError, InvalidRequest
 from bleepstore.domain.multipart import PART_NUMBER_MAX, number_ranges
 from bleepstore.domain.payload import Expected
-from bleepstore.domain.types import Checksum, Condition, Content, Version
-from bleepstore.storage.base import CHUNK_MAX_BYTES, ObjectStorage
+from bleepstore.domain.types import Bucket, Checksum, Condition, Content, Version
+from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobSink, ObjectStorage
 
 PARTS_PAGE = 1_000
 
@@ -45,7 +47,7 @@ def copy_object(
     In the following cases the bytes are read and written again. The copy then has no parts, and gets the ETag that
     PutObject would give it.
 
-    * The copy goes to another backend, or only an origin has the source's bytes (I19).
+    * The copy goes to another backend or to a writable origin, or only an origin has the source's bytes (I19).
     * The source is encrypted and the copy is not, or the reverse.
     * The copy needs an MD5 as its ETag, and the source's ETag is not an MD5.
     * The source has as many parts as appends may give it.
@@ -63,6 +65,10 @@ def copy_object(
         raise InvalidRequest(
             f"The specified copy source is larger than the maximum allowable size for a copy source: {COPY_MAX_BYTES}"
         )
+    bucket = bucket_of(store, new.bucket)
+    if origin := write_through(store, bucket):
+        require_plain_source(store, bucket, source)
+        return origin.put(new, lambda sink: rewrite(store, sink, source, None, None, algorithm), condition)
     storage = store.storage_for(new.bucket, new.attributes.storage_class)
     encryption = None if new.data_key is None else new.data_key.encryption
     manifest = source.content.manifest
@@ -92,6 +98,12 @@ def copy_object(
         store, new, source.size_bytes, etag, source.content, checksum, condition, encryption, is_fresh=False
     )
     return Stored(published, etag, source.size_bytes, checksum)
+
+
+def require_plain_source(store: Store, destination: Bucket, source: Version) -> None:
+    """Raise S3NotImplemented if a copy would put an encrypted object's plaintext into a writable origin."""
+    if source.encryption is not None:
+        require_writable(store, destination, "copies of encrypted objects")
 
 
 def _must_be_md5(encryption: Encryption | None, source: Version) -> bool:
@@ -124,7 +136,7 @@ def is_on(store: Store, storage: ObjectStorage, content: Content) -> bool:
 
 def rewrite(
     store: Store,
-    storage: ObjectStorage,
+    storage: BlobSink,
     source: Version,
     source_key: bytes | None,
     data_key: bytes | None,

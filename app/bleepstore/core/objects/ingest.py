@@ -25,7 +25,7 @@ from bleepstore.domain.types import BlobRef, Checksum, Content
 from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.runtime import IS_UNDER_WAY, Yielder
 from bleepstore.runtime.transfer_memory import BUDGET, SMALL_BYTES, Share
-from bleepstore.storage.base import BlobWriter, ObjectStorage
+from bleepstore.storage.base import BlobSink, BlobWriter
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
@@ -57,7 +57,7 @@ class ReceivedBody(NamedTuple):
 
 def receive_body(
     store: Store,
-    storage: ObjectStorage,
+    storage: BlobSink,
     payload: Payload,
     *,
     max_bytes: int,
@@ -110,7 +110,7 @@ def discard_blob(store: Store, blob: BlobRef | None) -> None:
     Never call this if the commit's outcome is unknown. If the commit did succeed, the new object would lose its data
     (invariant I9 in app/DESIGN.md).
     """
-    if blob is not None:
+    if blob:  # a sink that is no backend gives an empty reference, and cleans up by itself
         storage = store.storage.holder(blob)
         storage.threads.offload(storage.delete, blob)
 
@@ -170,7 +170,7 @@ class _BlobReceiver:
     def __init__(
         self,
         helpers: Helpers,
-        storage: ObjectStorage | cipher.SealedStorage,
+        storage: BlobSink | cipher.SealedStorage,
         payload: Payload,
         digests: Digests,
         first: Sequence[bytes],

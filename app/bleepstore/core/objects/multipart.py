@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.feed.describe import bucket_of, op_id, replication_state
 from bleepstore.core.integrity.expected import is_md5_etag
+from bleepstore.core.lookup import write_through
 from bleepstore.core.objects import ingest
 from bleepstore.core.objects.read import part_rows
 from bleepstore.core.objects.write import NewObject, Stored
@@ -30,6 +31,7 @@ from bleepstore.domain.names import new_upload_id, new_version_id
 from bleepstore.domain.object_lock import Configuration, lock_for_new_object
 from bleepstore.domain.payload import Payload
 from bleepstore.domain.types import (
+    Bucket,
     Checksum,
     Completion,
     Condition,
@@ -116,7 +118,13 @@ def create_upload(
         encryption=encryption,
         writer=new.writer,
     )
-    store.metadata.create_upload(upload, op_id(store, new.bucket, upload_id=upload.upload_id))
+    bucket = bucket_of(store, new.bucket)
+    operation = op_id(store, bucket, upload_id=upload.upload_id)
+    if origin := write_through(store, bucket):
+        origin.admit(new)
+        store.metadata.create_upload(upload, operation, is_written_through=True)
+    else:
+        store.metadata.create_upload(upload, operation)
     return upload
 
 
@@ -224,13 +232,26 @@ def complete_upload(
         operation = op_id(
             store, found, key, size_bytes=new.size_bytes, etag=new.etag, upload_id=upload_id, attributes=new.attributes
         )
+        origin = write_through(store, found)
         try:
-            published = store.metadata.publish(new, condition, operation)
+            published = (origin.complete if origin else store.metadata.publish)(new, condition, operation)
         except ConditionalRequestConflict, NoSuchUpload:
             # After the part rows were read, another request added parts or completed the upload. Read them again.
             continue
         return Stored(published, new.etag, new.size_bytes, new.checksum)
     raise ConditionalRequestConflict
+
+
+def written_through(store: Store, bucket: Bucket, key: str, listed: Sequence[ListedPart]) -> Stored | None:
+    """Return the result of a completion in a writable origin, which keeps no upload, if the key still has that object."""
+    etags = [part.etag for part in listed]
+    if write_through(store, bucket) is None or not all(map(is_md5_etag, etags)):
+        return None
+    row = store.metadata.look_up(bucket.name, key).version
+    if row is None or row.etag != digests.multipart_etag(etags):
+        return None
+    published = Published(row.version_id, row.sequence, row.modified_ms, bucket.versioning)
+    return Stored(published, row.etag, row.size_bytes, row.checksum)
 
 
 def abort_upload(store: Store, bucket: str, key: str, upload_id: str) -> None:

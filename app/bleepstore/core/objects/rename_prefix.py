@@ -93,7 +93,7 @@ class PrefixRenamer:
             after = page[-1].key
 
     def _check(self) -> None:
-        require_writable(self._bucket)
+        require_writable(self._store, self._bucket, "renames")
         if self._target.startswith(self._source):
             raise InvalidRequest("A prefix cannot be moved to itself or to a prefix below it.")
         # When moving a/b/ to a/, for example, the object a/b/b/x would become a/b/x, which is still under the source.

@@ -8,8 +8,9 @@ from dataclasses import replace
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core.buckets.crud import check_grants, refuse_acl_if_enforced
-from bleepstore.core.feed.describe import update_op_id
+from bleepstore.core.feed.describe import bucket_of, update_op_id
 from bleepstore.core.hooks import OriginAccess
+from bleepstore.core.lookup import write_through
 from bleepstore.core.store import Store
 from bleepstore.domain import acl as acls
 from bleepstore.domain.acl import Acl
@@ -113,4 +114,7 @@ def _change(store: Store, version: Version, change: VersionChange, subject: str)
     change = replace(change, sequence=version.sequence)
     operation = update_op_id(store, version, subject)
     with suppress(NoSuchVersion):
-        store.metadata.update_version(version.bucket, version.key, version.version_id, change, operation)
+        if origin := write_through(store, bucket_of(store, version.bucket)):
+            origin.update(version, change, operation)
+        else:
+            store.metadata.update_version(version.bucket, version.key, version.version_id, change, operation)

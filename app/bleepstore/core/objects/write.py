@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Sequence
+from functools import partial
 from typing import NamedTuple
 
 from bleepstore.core.buckets.object_lock import locked_error
 from bleepstore.core.buckets.quotas import PRECHECK_MIN_BYTES, require_room
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.feed.describe import bucket_of, marker_state, op_id, removal_op_id, replication_state
+from bleepstore.core.lookup import write_through
 from bleepstore.core.objects import ingest
 from bleepstore.core.objects.ingest import ReceivedBody
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES, Store
 from bleepstore.domain.acl import Acl
+from bleepstore.domain.config.names import ORIGIN
 from bleepstore.domain.encryption import DataKey, Encryption
 from bleepstore.domain.errors import ObjectLocked, S3Error
 from bleepstore.domain.names import new_version_id
@@ -35,6 +38,7 @@ from bleepstore.domain.types import (
 )
 from bleepstore.metadata.base import OutcomeUnknown
 from bleepstore.runtime import paced
+from bleepstore.storage.base import BlobSink
 
 
 class NewObject(NamedTuple):
@@ -70,20 +74,26 @@ def put_object(
 
     Raises: any error of `ingest.receive_body` or `MetadataStore.publish`.
     """
-    limits, size_bytes = store.limits, payload.size_bytes
+    bucket, size_bytes = bucket or bucket_of(store, new.bucket), payload.size_bytes
+    if ORIGIN in bucket.documents and (origin := write_through(store, bucket)):
+        return origin.put(new, partial(_receive, store, new, payload), condition)
     if size_bytes is not None and size_bytes >= PRECHECK_MIN_BYTES:
-        bucket = bucket or store.metadata.bucket(new.bucket)
         require_room(store, bucket, new.key, counted(new.writer, new.owner_id), size_bytes)
-    received = ingest.receive_body(
+    received = _receive(store, new, payload, store.storage_for(new.bucket, new.attributes.storage_class))
+    return publish_received(store, new, received, condition)
+
+
+def _receive(store: Store, new: NewObject, payload: Payload, storage: BlobSink) -> ReceivedBody:
+    limits = store.limits
+    return ingest.receive_body(
         store,
-        store.storage_for(new.bucket, new.attributes.storage_class),
+        storage,
         payload,
         max_bytes=min(SINGLE_PUT_MAX_BYTES, limits.max_object_size_bytes),
         inline_max_bytes=limits.inline_max_bytes,
         algorithm=None,
         data_key=None if new.data_key is None else new.data_key.key,
     )
-    return publish_received(store, new, received, condition)
 
 
 def publish_received(store: Store, new: NewObject, received: ReceivedBody, condition: Condition | None) -> Stored:
@@ -151,6 +161,11 @@ def delete_object(
     """Delete an object, or one version of it. Raises: any error of `MetadataStore.remove`."""
     now_ms, date_ms, found = store.now_ms(), store.date_ms(), bucket_of(store, bucket)
     target = DeleteTarget(key, version_id, condition, bypasses_governance)
+    if origin := write_through(store, found):
+        (outcome,) = origin.delete([target])
+        if isinstance(outcome, S3Error):
+            raise outcome
+        return outcome
     try:
         return store.metadata.remove(*_removal(store, found, owner_id, target, now_ms, date_ms))
     except ObjectLocked:
@@ -171,6 +186,8 @@ def delete_objects(
 ) -> Sequence[Removed | S3Error]:
     """Delete many objects. Return a result or an error for each target, in the same order."""
     now_ms, date_ms, found = store.now_ms(), store.date_ms(), bucket_of(store, bucket)
+    if origin := write_through(store, found):
+        return origin.delete(targets)
     outcomes = store.metadata.remove_all(
         [_removal(store, found, owner_id, each, now_ms, date_ms) for each in paced(targets)]
     )

@@ -17,6 +17,7 @@ REMOTE_TARGETS: Final = "replication_targets"
 LIFECYCLE: Final = "lifecycle"
 ORIGIN: Final = "origin"
 ORIGIN_FINDINGS: Final = "origin_findings"
+ORIGIN_WRITES: Final = "origin_writes"
 FORK: Final = "fork"
 RECOVERED: Final = "recovered"  # the bucket holds objects whose owner is unknown; the text names the command
 READ_ONLY: Final = "read_only"  # its text says why, after "The bucket is read-only, because"

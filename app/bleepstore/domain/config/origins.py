@@ -8,7 +8,7 @@ import secrets
 import time
 from typing import Final, NamedTuple
 
-from bleepstore.domain.config.names import ORIGIN, ORIGIN_FINDINGS
+from bleepstore.domain.config.names import ORIGIN, ORIGIN_FINDINGS, ORIGIN_WRITES
 from bleepstore.domain.serialize import from_plain, to_plain
 from bleepstore.domain.types import ORIGIN_MARK, BlobRef, Bucket
 from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, sized_cache
@@ -73,6 +73,32 @@ class Findings(NamedTuple):
         return json.dumps(to_plain(self), separators=(",", ":"), ensure_ascii=False)
 
 
+class Conditions(NamedTuple):
+    """Which kinds of change an origin refuses when their condition does not hold."""
+
+    create: bool = False
+    replace: bool = False
+    delete: bool = False
+
+
+class Writes(NamedTuple):
+    """The bucket document ORIGIN_WRITES: what scans have learnt about a writable origin. It outlives the setting."""
+
+    mark: str = ""  # stored before the origin gets it
+    is_marked: bool = False
+    conditions: Conditions = Conditions()
+    obstacle: str = ""  # why writes get 503, for the operator
+    mounts: tuple[str, ...] = ()  # other file systems below a directory
+    kept: tuple[str, ...] = ()  # some of the files that a write has displaced, and did not dare to delete
+
+    def dump(self) -> str:
+        return json.dumps(to_plain(self), separators=(",", ":"))
+
+
+def writes_of(bucket: Bucket) -> Writes:
+    return _load_writes(bucket.documents.get(ORIGIN_WRITES, "{}"))
+
+
 def findings_of(bucket: Bucket) -> Findings:
     return _load_findings(bucket.documents.get(ORIGIN_FINDINGS, "{}"))
 
@@ -103,3 +129,9 @@ def _load(text: str) -> Attachment:
 def _load_findings(text: str) -> Findings:
     findings: Findings = from_plain(Findings, json.loads(text))
     return findings
+
+
+@sized_cache(DOCUMENTS_MAX_BYTES)
+def _load_writes(text: str) -> Writes:
+    writes: Writes = from_plain(Writes, json.loads(text))
+    return writes

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from bleepstore.domain.config.names import FORK, ORIGIN, ORIGIN_FINDINGS, RECOVERED
+from bleepstore.domain.config.names import FORK, ORIGIN, ORIGIN_FINDINGS, ORIGIN_WRITES, RECOVERED
 from bleepstore.domain.special_buckets.base import BucketRules, RecoveredRules
 from bleepstore.domain.types import Bucket
 from bleepstore.util.lazy_import import LazyModule
@@ -19,7 +19,7 @@ else:
     fork_rules = LazyModule("bleepstore.domain.special_buckets.fork_rules")
     origin_rules = LazyModule("bleepstore.domain.special_buckets.origin_rules")
 
-DOCUMENTS: Final = (ORIGIN, ORIGIN_FINDINGS, FORK)
+DOCUMENTS: Final = (ORIGIN, ORIGIN_FINDINGS, ORIGIN_WRITES, FORK)
 
 _ORDINARY: Final = BucketRules()
 _RECOVERED: Final = RecoveredRules()

@@ -35,6 +35,9 @@ class BucketRules:
     def require_encryption_allowed(self) -> None:
         pass
 
+    def require_quota_allowed(self) -> None:
+        pass
+
     def require_history_allowed(self) -> None:
         """Call this before rewinding or forking the bucket."""
 

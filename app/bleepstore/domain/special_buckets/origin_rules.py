@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bleepstore.domain.config.names import ORIGIN_WRITES
 from bleepstore.domain.config.origins import Attachment, Copy, State, attachment_of
 from bleepstore.domain.errors import InvalidBucketState, ServiceUnavailable
 from bleepstore.domain.special_buckets.base import BucketRules
@@ -11,6 +12,8 @@ from bleepstore.domain.types import NULL_VERSION, Bucket, Version
 def rules_for(bucket: Bucket) -> BucketRules:
     found = attachment_of(bucket)
     assert found is not None
+    if found.is_scanned and ORIGIN_WRITES in bucket.documents:
+        return WritableRules(bucket.name, found)
     return DetachedRules(found) if found.state is State.DETACHED else AttachedRules(bucket.name, found)
 
 
@@ -75,3 +78,35 @@ class AttachedRules(DetachedRules):
                 f"A bucket that follows an origin cannot have {setting}. "
                 f"Run `bleepstore admin origin take-over {self._name}` first."
             )
+
+
+class WritableRules(AttachedRules):
+    """The origin has only each key's present bytes, and nothing may reject a row once the origin has changed."""
+
+    def require_deletable(self) -> None:
+        raise InvalidBucketState(
+            "The bucket follows a writable origin. To delete it, restart without `writable`, and run `bleepstore admin "
+            f"origin discard {self._name}`."
+        )
+
+    def require_versioning_allowed(self) -> None:
+        raise _lacks("versioning")
+
+    def require_lifecycle_allowed(self) -> None:
+        raise _lacks("lifecycle rules")
+
+    def require_locks_allowed(self) -> None:
+        raise _lacks("Object Lock")
+
+    def require_encryption_allowed(self) -> None:
+        raise _lacks("encryption")
+
+    def require_quota_allowed(self) -> None:
+        raise _lacks("a quota")
+
+    def require_history_allowed(self) -> None:
+        raise _lacks("rewinds or forks")
+
+
+def _lacks(feature: str) -> InvalidBucketState:
+    return InvalidBucketState(f"A bucket with a writable origin cannot have {feature}. Use an ordinary bucket.")

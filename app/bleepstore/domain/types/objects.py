@@ -377,6 +377,7 @@ class VersionChange:
     lock: LockChange | None = None
     attributes: Attributes | None = None
     replication: ReplicationChange | None = None
+    is_written_through: bool = False  # a writable origin has agreed, so the bucket may be read-only
 
     @property
     def is_bookkeeping(self) -> bool:

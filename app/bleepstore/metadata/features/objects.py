@@ -40,7 +40,7 @@ class ObjectMethods(ABC):
      * A publish or removal with a `Guard` raises PreconditionFailed unless the guard matches. Replicas have no guard.
      * If the bucket has the document READ_ONLY, a publish or removal without a guard raises BucketReadOnly. So do
        `append`, `rename`, `create_upload`, `put_annotation`, `delete_annotation`, and an `update_version` that changes
-       more than the replication state.
+       more than the replication state. A `create_upload` or `update_version` with `is_written_through` is exempt.
     """
 
     writes_at_once: int

@@ -12,7 +12,7 @@ class UploadMethods(ABC):
     """The multipart upload methods of `MetadataStore`."""
 
     @abstractmethod
-    def create_upload(self, upload: Upload, op_id: str) -> None:
+    def create_upload(self, upload: Upload, op_id: str, *, is_written_through: bool = False) -> None:
         """Record a new multipart upload. Raises: NoSuchBucket."""
 
     @abstractmethod

@@ -9,11 +9,12 @@ import dataclasses
 from collections import Counter
 
 from bleepstore.domain.appends import Append
+from bleepstore.domain.conditions import check_condition
 from bleepstore.domain.errors import ConditionalRequestConflict, ObjectLocked
 from bleepstore.domain.renames import inherited_lock
 from bleepstore.domain.types import NULL_VERSION, Content, NewVersion, Published, UploadState, Version, Versioning
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.key_rows import History, check_condition, check_writable
+from bleepstore.metadata.kv.key_rows import History, check_writable
 from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.rename import Renames
 from bleepstore.metadata.kv.rows import UploadRow, dump_part, dump_upload, load_upload

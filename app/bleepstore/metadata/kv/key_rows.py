@@ -7,7 +7,7 @@ module uses the types c, m, v, i, q and d, which layout.py describes.
 from __future__ import annotations
 
 from bleepstore.domain.config.names import READ_ONLY
-from bleepstore.domain.errors import BucketReadOnly, NoSuchKey, NoSuchVersion, PreconditionFailed
+from bleepstore.domain.errors import BucketReadOnly, NoSuchVersion, PreconditionFailed
 from bleepstore.domain.names import is_same_version_id, version_id_after
 from bleepstore.domain.types import NULL_VERSION, Condition, Content, Guard, Removal, Version, Versioning
 from bleepstore.metadata.kv import layout
@@ -214,20 +214,6 @@ def check_guard(guard: Guard | None, history: History) -> None:
     if guard is None:
         check_writable(history.row)
     elif guard != (bucket.id, bucket.generation, head.sequence if head else None):
-        raise PreconditionFailed
-
-
-def check_condition(condition: Condition | None, head: Version | None) -> None:
-    """Check a request's condition against the key's newest version.
-
-    Raises: PreconditionFailed; NoSuchKey if the condition requires an object and the key has no current one.
-    """
-    if condition is None:
-        return
-    if head is None or head.is_delete_marker:
-        if condition.needs_object:
-            raise NoSuchKey
-    elif not condition.holds_for(head):
         raise PreconditionFailed
 
 

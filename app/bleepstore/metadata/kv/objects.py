@@ -6,6 +6,7 @@ import dataclasses
 from abc import abstractmethod
 from collections import Counter
 
+from bleepstore.domain.conditions import check_condition
 from bleepstore.domain.errors import (
     ConditionalRequestConflict,
     MethodNotAllowed,
@@ -36,7 +37,6 @@ from bleepstore.domain.types import (
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.key_rows import (
     History,
-    check_condition,
     check_condition_on_named,
     check_guard,
     check_premise,
@@ -228,7 +228,7 @@ class Objects(KeyedQuotas):
     ) -> Version:
         def attempt() -> Version:
             tx, row = self._change_in(bucket)
-            if not change.is_bookkeeping:
+            if not (change.is_bookkeeping or change.is_written_through):
                 check_writable(row)
             history = History(tx, row, key)
             version = history.object if version_id is None else history.named(version_id)

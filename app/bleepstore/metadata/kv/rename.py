@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
+from bleepstore.domain.conditions import check_condition
 from bleepstore.domain.errors import ConditionalRequestConflict, IdempotencyParameterMismatch, NoSuchKey, ObjectLocked
 from bleepstore.domain.renames import TOKEN_WINDOW_MS, Rename, inherited_lock
 from bleepstore.domain.types import NULL_VERSION, NewVersion, Published, Removal, Version, Versioning
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.annotations import KeyedAnnotations
-from bleepstore.metadata.kv.key_rows import History, check_condition, check_writable
+from bleepstore.metadata.kv.key_rows import History, check_writable
 from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.lifecycle import remind_of
 from bleepstore.metadata.kv.objects import Objects

@@ -19,12 +19,13 @@ from collections import Counter
 from itertools import islice, takewhile
 
 from bleepstore.domain.annotations import COUNT_MAX
+from bleepstore.domain.conditions import check_condition
 from bleepstore.domain.errors import NoSuchVersion, ObjectLocked, PreconditionFailed
 from bleepstore.domain.replicas import NEWER_MAX, rank
 from bleepstore.domain.types import NULL_VERSION, Condition, NewVersion, Published, Version, Versioning
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.annotations import KeyedAnnotations
-from bleepstore.metadata.kv.key_rows import History, check_condition, check_guard
+from bleepstore.metadata.kv.key_rows import History, check_guard
 from bleepstore.metadata.kv.keyspace import Conflict, Transaction
 from bleepstore.metadata.kv.lifecycle import remind_of
 from bleepstore.metadata.kv.objects import Objects

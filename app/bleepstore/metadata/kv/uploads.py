@@ -31,10 +31,11 @@ from bleepstore.metadata.kv.rows import (
 
 
 class Uploads(KeyedQuotas):
-    def create_upload(self, upload: Upload, op_id: str) -> None:
+    def create_upload(self, upload: Upload, op_id: str, *, is_written_through: bool = False) -> None:
         def attempt() -> None:
             tx, row = self._change_in(upload.bucket)
-            check_writable(row)
+            if not is_written_through:
+                check_writable(row)
             key = layout.UPLOAD + upload.upload_id.encode()
             if tx.get(key) is not None:
                 return  # each request generates its own upload id, so this must be a retry

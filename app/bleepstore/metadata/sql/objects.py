@@ -372,7 +372,7 @@ UPDATE_VERSION: Final = Mutation(
         """,  # noqa: S608 - constants
         rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
-            {read_only_check("NOT :is_bookkeeping")}
+            {read_only_check("NOT (:is_bookkeeping OR :is_written_through)")}
             WHEN :version_id IS NULL AND (found.target IS NULL OR found.is_marker) THEN 'no_such_key'
             WHEN found.target IS NULL OR (found.target <> :sequence AND COALESCE(:version_id, 'null') = 'null')
                 THEN 'no_such_version'

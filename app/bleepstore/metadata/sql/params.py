@@ -130,6 +130,7 @@ def of_change(bucket: str, key: str, version_id: str | None, change: VersionChan
         "replication": None if change.replication is None else change.replication.new,
         "seen_replication": None if change.replication is None else change.replication.seen,
         "is_bookkeeping": int(change.is_bookkeeping),
+        "is_written_through": int(change.is_written_through),
         "changes_lock": int(change.lock is not None),
         "lock": None if change.lock is None else object_lock.dump(change.lock.new),
         "seen_lock": None if change.lock is None else object_lock.dump(change.lock.seen),

@@ -24,7 +24,7 @@ CREATE_UPLOAD: Final = Mutation(
         _ID,
         rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
-            {read_only_check()}
+            {read_only_check("NOT :is_written_through")}
             WHEN EXISTS (SELECT 1 FROM uploads WHERE upload_id = :upload_id) THEN 'repeated'
         END""",  # noqa: S608 - constants
         bucket_id="found.bucket_id",

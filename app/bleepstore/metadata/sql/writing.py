@@ -142,8 +142,9 @@ class SqlWrites(MetadataStore):
         outcomes = self.submit_all([RemoveRequest(*each) for each in removals])
         return [outcome if isinstance(outcome, S3Error) else _removed(outcome) for outcome in outcomes]
 
-    def create_upload(self, upload: Upload, op_id: str) -> None:
-        self.write(uploads.CREATE_UPLOAD, params.of_upload(upload), op_id)
+    def create_upload(self, upload: Upload, op_id: str, *, is_written_through: bool = False) -> None:
+        named = {**params.of_upload(upload), "is_written_through": int(is_written_through)}
+        self.write(uploads.CREATE_UPLOAD, named, op_id)
 
     def put_part(self, bucket: str, key: str, upload_id: str, part: Part, op_id: str) -> None:
         self.write(uploads.PUT_PART, {**params.of_part(bucket, key, upload_id, part), "is_checked": 1}, op_id)

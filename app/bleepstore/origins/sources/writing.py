@@ -6,9 +6,11 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Sequence
 from typing import Final, NamedTuple
 
+from bleepstore.domain.config.origins import Conditions as Conditions  # noqa: PLC0414
 from bleepstore.domain.errors import InvalidRequest
 from bleepstore.domain.types import Attributes, Tags
 from bleepstore.origins.sources.base import Entry
+from bleepstore.storage.base import BlobSink
 
 OWN_FOLDER: Final = ".bleepstore"  # has the marks, and the probe's objects. No client can use this name
 
@@ -20,12 +22,11 @@ class Unwritable(InvalidRequest):
         super().__init__(f"The key cannot be changed in the bucket's origin: {reason}.")
 
 
-class Conditions(NamedTuple):
-    """Which kinds of change the origin refuses when their condition does not hold."""
+class FolderInTheWay(Unwritable):
+    """A directory has a folder with the key's name. It may be an empty one, which `clear_folder` removes."""
 
-    create: bool = False
-    replace: bool = False
-    delete: bool = False
+    def __init__(self) -> None:
+        super().__init__("a folder has that name")
 
 
 class Outgoing(NamedTuple):
@@ -44,7 +45,7 @@ class Outgoing(NamedTuple):
 
 
 class Writer(ABC):
-    """Changes one origin. Many greenlets call the methods at once, so they must not block the hub (I8).
+    """Changes one origin, for one request or task. The methods must not block the hub (I8).
 
     A change is durable when its method returns. It is never sent again after an unknown outcome, which is reported as
     OriginUnavailable, like any failure of the origin as a whole. A refusal of one key is Unwritable, and missing
@@ -59,6 +60,18 @@ class Writer(ABC):
     @abstractmethod
     def check_key(self, key: str) -> None:
         """Raise Unwritable if no object can have this key, or if it could lead outside the origin. This does no I/O."""
+
+    def sink(self, key: str) -> BlobSink | None:
+        """Return where the body for the next `put` can go directly. `put` then does not read its chunks."""
+        return None
+
+    def close(self) -> None:
+        """Drop a body that no `put` has put in place."""
+        return
+
+    def clear_folder(self, key: str) -> bool:
+        """After FolderInTheWay, remove the folder if it has no files. Return whether it is gone."""
+        return False
 
     @abstractmethod
     def put(self, new: Outgoing, token: str | None, *, is_conditional: bool) -> Entry:

@@ -15,7 +15,9 @@ from bleepstore import runtime
 ACCOUNTS: Final = 6  # a tenant's account number in a bucket policy does not mean root
 PACKS: Final = 7  # disks have packs, so their node cannot go back to an earlier release
 LAST_USE: Final = 8  # the node records the uses of keys and roles, so the absence of a record means something
-NEW: Final = (ACCOUNTS, PACKS, LAST_USE)  # the formats that some release which may serve beside this one does not know
+WRITABLE_ORIGINS: Final = 9  # its scans keep what only the rows of a writable origin hold
+# The formats that some release which may serve beside this one does not know.
+NEW: Final = (ACCOUNTS, PACKS, LAST_USE, WRITABLE_ORIGINS)
 NEWEST: Final = max(NEW)
 
 

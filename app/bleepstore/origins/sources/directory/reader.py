@@ -15,8 +15,10 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable
 from bleepstore.origins.sources.directory.walk import has_token
+from bleepstore.origins.sources.writing import OWN_FOLDER
 from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.util import page_cache
+from bleepstore.util.syscalls import path_of
 
 # The largest read on the hub; small enough to stay in the CPU's cache until it is sent.
 AT_ONCE_BYTES: Final = 256 << 10
@@ -76,7 +78,7 @@ class FileReader(Iterator[bytes]):
     def _checked(self, chunk: bytes) -> bytes:
         if len(chunk) in (0, self._left):
             with self._file:
-                _require_unchanged(self._before, os.fstat(self._file.fileno()))
+                _require_unchanged(self._before, self._file.fileno())
         if not chunk:
             raise ObjectChanged
         self._offset += len(chunk)
@@ -99,12 +101,13 @@ def _cached(fd: int, start: int, length: int) -> bytes | None:
         return None
 
 
-def _require_unchanged(before: os.stat_result, now: os.stat_result) -> None:
+def _require_unchanged(before: os.stat_result, fd: int) -> None:
     """Raise ObjectChanged if a file has been written since `before`.
 
     A writer can reset mtime, but not ctime. A file that was only unlinked or replaced has a new ctime but the same
-    bytes.
+    bytes. So has one that our own write has just moved aside.
     """
-    is_touched = now.st_ctime_ns != before.st_ctime_ns and now.st_nlink > 0
+    now = os.fstat(fd)
+    is_touched = now.st_ctime_ns != before.st_ctime_ns and now.st_nlink > 0 and f"/{OWN_FOLDER}/" not in path_of(fd)
     if is_touched or now.st_mtime_ns != before.st_mtime_ns or now.st_size != before.st_size:
         raise ObjectChanged

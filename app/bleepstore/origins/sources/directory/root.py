@@ -33,8 +33,9 @@ Identity = tuple[int, int]  # device and inode
 class Root:
     """An origin's directory. All methods except `open_at_once` block, and raise OSError or OriginUnavailable."""
 
-    def __init__(self, path: str, own_paths: Sequence[str]) -> None:
+    def __init__(self, path: str, own_paths: Sequence[str], *, may_be_link: bool = True) -> None:
         self.path = path
+        self._flags = os.O_RDONLY | os.O_DIRECTORY | (0 if may_be_link else os.O_NOFOLLOW)
         self._encoded = os.fsencode(path)
         self._own_paths = own_paths
         self._own: dict[Identity, str] = {}
@@ -42,9 +43,12 @@ class Root:
         self._local: Identity | None = None
         self._held: dict[int, int] = {}  # by thread, the descriptor that the reads of one loop iteration share
 
+    def below(self, folder: str) -> Root:
+        return Root(os.path.join(self.path, folder), self._own_paths, may_be_link=False)
+
     def open(self, *, checks_again: bool = False) -> int:
         try:
-            fd = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY)
+            fd = os.open(self.path, self._flags)
         except OSError as error:
             raise OriginUnavailable(f"the directory {self.path} cannot be opened: {error.strerror}") from None
         with _closed_on_error(fd):
@@ -63,7 +67,7 @@ class Root:
         """Yield the descriptor of a key's folder, and the file's name. Raises: Unreadable."""
         fd = self.open()
         try:
-            names = _names(key)
+            names = names_in(key)
             if not names:
                 raise FileNotFoundError(errno.ENOENT, "no file can have this key")
             for name in names[:-1]:
@@ -81,7 +85,7 @@ class Root:
         local = self._local
         if local is None:
             return None
-        names = _names(key)
+        names = names_in(key)
         if not names:
             return None
         path = b"/".join(names)
@@ -146,7 +150,7 @@ class Root:
         return OriginUnavailable(f"the directory {self.path} overlaps this store's own data at {own}")
 
 
-def _names(key: str) -> list[bytes]:
+def names_in(key: str) -> list[bytes]:
     """Return the parts of a key's path, or [] if no listing can produce the key."""
     names = key.encode("utf-8", "surrogateescape").split(b"/")
     return names if "\0" not in key and _NOT_NAMES.isdisjoint(names) else []

@@ -6,10 +6,11 @@ import errno
 import os
 import stat
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from copy import copy
 from functools import partial
 from itertools import islice
 from threading import Event
-from typing import Final
+from typing import Final, Self
 
 from bleepstore import runtime
 from bleepstore.config import Config
@@ -24,11 +25,13 @@ from bleepstore.origins.sources.directory.content_types import attributes_for, i
 from bleepstore.origins.sources.directory.reader import AT_ONCE_BYTES, FileReader, read_short
 from bleepstore.origins.sources.directory.root import ABSENT, Root
 from bleepstore.origins.sources.directory.walk import FORBIDDEN, entry_of, walk
+from bleepstore.origins.sources.directory.writer import DirectoryWriter
 from bleepstore.runtime.back_off import retry
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.base import CHUNK_MAX_BYTES
 
 READ_THREADS: Final = 16
+WRITE_THREADS: Final = 32  # they mostly wait for syncs, which the file system can then combine
 PAGE_ENTRIES: Final = 2_000
 PAGE_MAX_S: Final = 300.0
 SIZE_THREADS: Final = 4
@@ -44,6 +47,7 @@ class DirectorySource(Source):
         super().__init__(origin)
         self._root = Root(origin.path, [path for _, path in data_paths(config)])
         self._readers = runtime.Threads(READ_THREADS, runtime.QUEUE_WAIT_MAX_S)
+        self._writers = runtime.Threads(WRITE_THREADS)
         self._lister = runtime.Threads(1)  # so that a walk is never closed during one of its steps
         self._is_stepping = False  # stays true while a step hangs, so that no second thread gets stuck
         self._measurers = runtime.Threads(SIZE_THREADS, runtime.QUEUE_WAIT_MAX_S)
@@ -83,6 +87,22 @@ class DirectorySource(Source):
         if isinstance(body, bytes):
             return OpenBody(body, self._readers)
         return OpenBody(body, self._readers, next_at_once=body.next_at_once)
+
+    def has_folder(self, key: str) -> bool:
+        def look(key: str) -> bool:
+            with self._root.parent_of(key[:-1]) as (folder_fd, name):
+                return stat.S_ISDIR(os.lstat(name, dir_fd=folder_fd).st_mode)
+
+        return key.endswith("/") and bool(self._in_thread(key, look))
+
+    def writer(self, mark: str) -> DirectoryWriter:
+        return DirectoryWriter(self._root, self._writers, mark)
+
+    def below(self, settings: Origin, folder: str) -> Self:
+        source = copy(self)
+        source.settings, source._root = settings, self._root.below(folder)
+        source._is_stepping, source._overdue = False, None
+        return source
 
     def _next_page(self, steps: Iterator[Entry | None]) -> list[Entry | None]:
         def step(count: int) -> list[Entry | None]:

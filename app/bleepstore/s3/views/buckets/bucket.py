@@ -6,7 +6,6 @@ from bleepstore.core.buckets import crud as buckets
 from bleepstore.core.buckets.crud import BucketSpec
 from bleepstore.domain.errors import BucketAlreadyOwnedByYou, BucketNotEmpty, InvalidArgument
 from bleepstore.domain.names import shown
-from bleepstore.domain.special_buckets import rules_of
 from bleepstore.s3 import xml
 from bleepstore.s3.access.authorize import authorise, require_for_new_bucket
 from bleepstore.s3.parsing.body import read_all
@@ -54,9 +53,8 @@ def create_bucket(request: S3Request) -> S3Response:
 
 @bp.delete("/<bucket>", action="s3:DeleteBucket")
 def delete_bucket(request: S3Request) -> S3Response:
-    rules_of(request.bucket).require_deletable()
     try:
-        buckets.delete_bucket(request.store, request.bucket.name)
+        buckets.delete_for_client(request.store, request.bucket)
     except BucketNotEmpty as error:
         if is_true(request.headers, FORCE_DELETE):
             error.message = (

@@ -9,7 +9,7 @@ from bleepstore.s3 import xml
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
 from bleepstore.s3.views.acl import requested_acl
-from bleepstore.s3.views.common import require_object, version_header
+from bleepstore.s3.views.common import require_fresh_object, require_object, version_header
 
 bp = S3Blueprint("object_acl")
 
@@ -24,7 +24,7 @@ def get_object_acl(request: S3Request) -> S3Response:
 
 @bp.on_version("PUT", "acl", action="s3:PutObjectAcl", version_action="s3:PutObjectVersionAcl")
 def put_object_acl(request: S3Request) -> S3Response:
-    version = require_object(request)
+    version = require_fresh_object(request)
     buckets.refuse_acl_if_enforced(request.bucket)
     acl = requested_acl(request, version.owner_id)
     public_access.refuse_public_acl(request.bucket, acl)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
+from bleepstore.core import lookup
 from bleepstore.core.buckets import object_lock, quotas
 from bleepstore.core.objects import copies, multipart as uploads, twin_uploads
 from bleepstore.core.objects.write import Stored
@@ -12,7 +13,7 @@ from bleepstore.domain.errors import AccessDenied, InvalidArgument, InvalidReque
 from bleepstore.domain.multipart import replica_id_of
 from bleepstore.domain.quotas import counted
 from bleepstore.domain.types import Checksum, Upload, UploadQuery
-from bleepstore.s3 import slashes, xml
+from bleepstore.s3 import keep_alive, slashes, xml
 from bleepstore.s3.access import stored_headers
 from bleepstore.s3.access.authorize import authorise, denied, may, may_use_any_upload, policies_apply
 from bleepstore.s3.access.conditional import write_condition
@@ -82,6 +83,7 @@ def upload_part_copy(request: S3Request) -> S3Response:
     number = part_number(request.query.get("partNumber") or "")
     upload = uploads.require_open(_upload(request))
     found, source = source_of(request)
+    copies.require_plain_source(request.store, request.bucket, source)
     header = request.headers.get("x-amz-copy-source-range")
     start, length = 0, source.size_bytes
     if header is not None:
@@ -105,10 +107,26 @@ def complete_multipart_upload(request: S3Request) -> S3Response:
     listed = xml.read.read_complete_multipart_upload(
         read_all(request.payload, xml.read.COMPLETE_MAX_BYTES, has_checksum=False)
     )
+    parts = [uploads.ListedPart(part.number, part.etag, part.checksums) for part in listed]
+    if lookup.write_through(request.store, request.bucket) is None:
+        return _complete(request, parts)
+    return keep_alive.respond(request, partial(_complete_in_origin, parts=parts))
+
+
+def _complete_in_origin(request: S3Request, parts: list[uploads.ListedPart]) -> S3Response:
+    try:
+        return _complete(request, parts)
+    except NoSuchUpload:
+        stored = uploads.written_through(request.store, request.bucket, request.key, parts)
+        if stored is None or not _may_repeat(request):
+            raise
+        return xml_response(completion_document(request, stored))
+
+
+def _complete(request: S3Request, parts: list[uploads.ListedPart]) -> S3Response:
     named = _upload(request)
     require_kms(request, named, GENERATE, DECRYPT)
     expected = expected_object(request)
-    parts = [uploads.ListedPart(part.number, part.etag, part.checksums) for part in listed]
     upload = twin_uploads.for_completion(request.store, named, parts)
     stored = uploads.complete_upload(
         request.store,
@@ -143,15 +161,20 @@ def completion_document(request: S3Request, stored: Stored) -> bytes:
 
 @bp.delete("/<bucket>/<key:key>", subresource="uploadId", action="s3:AbortMultipartUpload")
 def abort_multipart_upload(request: S3Request) -> S3Response:
-    named = request.bucket.name, request.key, _upload_id(request)
     try:
         twin_uploads.abort_upload(request.store, uploads.require_open(_upload(request)))
     except NoSuchUpload, AccessDenied:
-        # Whoever was allowed to abort the upload may repeat the request (decision 0005).
-        initiator_id = twin_uploads.initiator_of_aborted(request.store, *named)
-        if initiator_id is None or not (_is_caller(request, initiator_id) or may_use_any_upload(request)):
+        if not _may_repeat(request):
             raise
     return S3Response(204)
+
+
+def _may_repeat(request: S3Request) -> bool:
+    """Return whether the upload has been aborted, and the caller was allowed to use it (decision 0005)."""
+    initiator_id = twin_uploads.initiator_of_aborted(
+        request.store, request.bucket.name, request.key, _upload_id(request)
+    )
+    return initiator_id is not None and (_is_caller(request, initiator_id) or may_use_any_upload(request))
 
 
 @bp.get(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from bleepstore.core.lookup import require_writable
 from bleepstore.core.objects import write as objects
 from bleepstore.domain.errors import ObjectLocked
 from bleepstore.domain.types import Removed, Versioning
@@ -41,8 +42,10 @@ def put_object(request: S3Request) -> S3Response:
     checksum_algorithm(request.headers)  # called only to reject an unknown algorithm
     if requests_extraction(request.headers):
         reject_write_offset(request.headers)
+        require_writable(request.store, request.bucket, "unpacking archives")
         return archives.unpack(request)
     if WRITE_OFFSET in request.headers:
+        require_writable(request.store, request.bucket, "appends")
         return appending.append_object(request)
     new = new_object(request)
     condition = write_condition(request)

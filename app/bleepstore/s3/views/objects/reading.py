@@ -17,6 +17,7 @@ from bleepstore.domain.errors import (
     PreconditionFailed,
 )
 from bleepstore.domain.types import Checksum, Lookup, Version
+from bleepstore.runtime.back_off import retry
 from bleepstore.s3 import minio_headers
 from bleepstore.s3.access.kms import DECRYPT, require_kms
 from bleepstore.s3.access.object_lock import lock_headers
@@ -32,6 +33,8 @@ from bleepstore.s3.views.common import (
     require_replacement,
 )
 from bleepstore.s3.views.objects.writing import checksum_headers
+
+ORIGIN_PAUSES_S = (0.0,) * 6  # other programs may replace the object too
 
 _CHECKSUM_MODE = "x-amz-checksum-mode"
 
@@ -49,7 +52,19 @@ def get_object(request: S3Request) -> S3Response:
     try:
         return _download(request, version, may_be_stale=True)
     except BlobMissing:
+        return _download_again(request)
+
+
+def _download_again(request: S3Request) -> S3Response:
+    """In a writable origin, the key's lock keeps this store's writers from replacing the object yet again."""
+
+    def download() -> S3Response:
         return _download(request, require_replacement(request), may_be_stale=False)
+
+    if (origin := lookup.write_through(request.store, request.bucket)) is None:
+        return download()
+    with origin.locked(request.key):
+        return retry(download, BlobMissing, ORIGIN_PAUSES_S)
 
 
 def _download(request: S3Request, version: Version, *, may_be_stale: bool) -> S3Response:

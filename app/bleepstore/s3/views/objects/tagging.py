@@ -10,7 +10,7 @@ from bleepstore.s3.access.authorize import reauthorise
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response, xml_response
 from bleepstore.s3.routing.blueprint import S3Blueprint
-from bleepstore.s3.views.common import require_object, version_header
+from bleepstore.s3.views.common import require_fresh_object, require_object, version_header
 
 bp = S3Blueprint("object_tagging")
 
@@ -36,6 +36,6 @@ def delete_object_tagging(request: S3Request) -> S3Response:
 
 
 def _replaced(request: S3Request, tags: Tags, status: int) -> S3Response:
-    version = require_object(request)
+    version = require_fresh_object(request)
     versions.put_tags(request.store, version, tags)
     return S3Response(status, version_header(request, version))

@@ -7,6 +7,7 @@ from bleepstore.core import lookup
 from bleepstore.core.buckets import object_lock, public_access
 from bleepstore.core.objects.write import NewObject
 from bleepstore.domain.acl import Acl
+from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.errors import AccessControlListNotSupported
 from bleepstore.domain.tags import parse_tagging_header
 from bleepstore.domain.types import Checksum, Published, Tags, Versioning
@@ -23,9 +24,10 @@ def new_object(request: S3Request, source_key: bytes | None = None) -> NewObject
     Raises: AccessControlListNotSupported, AccessDenied (a public ACL that the bucket blocks), and the errors of
     `read_attributes`, `acl_from_headers`, `tags_in_header`, `requested_lock` and `data_key_for`.
     """
-    lookup.require_writable(request.bucket)  # forms and replicas are authorised only by their views
-    owner_id, acl = _owner_and_acl(request)
     bucket, writer = request.bucket, request.principal.writer_id
+    if READ_ONLY in bucket.documents:  # forms and replicas are authorised only by their views
+        lookup.require_writable(request.store, bucket, "replicas" if request.is_replica else None)
+    owner_id, acl = _owner_and_acl(request)
     new = NewObject(
         bucket.name,
         request.key,

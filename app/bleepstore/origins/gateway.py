@@ -1,0 +1,282 @@
+"""Serves each folder at the top of an origin as a bucket, whose own origin is named GATEWAY/FOLDER."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import partial
+from typing import Final, NamedTuple
+
+from bleepstore import runtime
+from bleepstore.config import Config
+from bleepstore.config.values.origins import ORIGINS_MAX, Origin
+from bleepstore.core import iterate, tasks
+from bleepstore.core.buckets.crud import BucketSpec, create_bucket, delete_bucket
+from bleepstore.core.buckets.policy import canned
+from bleepstore.core.mode import Effect
+from bleepstore.core.store import Store
+from bleepstore.domain.config.names import ORIGIN, ORIGIN_WRITES, READ_ONLY
+from bleepstore.domain.config.origins import Attachment, Conditions, State, Writes, attachment_of, writes_of
+from bleepstore.domain.errors import (
+    BucketAlreadyExists,
+    BucketAlreadyOwnedByYou,
+    BucketNotEmpty,
+    ConditionalRequestConflict,
+    InvalidBucketName,
+    NoSuchBucket,
+    S3Error,
+    TooManyBuckets,
+)
+from bleepstore.domain.names import broken_bucket_rule, new_op_id
+from bleepstore.domain.types import Bucket, ListQuery, NewBucket
+from bleepstore.metadata import properties
+from bleepstore.metadata.base import OutcomeUnknown, attempts_at
+from bleepstore.origins import commands, marks, status
+from bleepstore.origins.access import origins_of
+from bleepstore.origins.commands import find_bucket
+from bleepstore.origins.exclusions import exclusions
+from bleepstore.origins.sources.base import Entry, OriginUnavailable
+from bleepstore.origins.sources.writing import OWN_FOLDER, Writer
+from bleepstore.origins.status import EXAMPLES_MAX, Problem, log
+
+DIRECTORY_LOOK_EVERY_S: Final = 10.0
+SERVICE_LOOK_EVERY_S: Final = 60.0
+RETRY_S: Final = 2.0
+FOLDERS_MAX: Final = 10 * ORIGINS_MAX  # that are looked at
+WHY_READ_ONLY: Final = "only requests of S3 clients are written through to its origin"
+
+_ROOT: Final = Bucket(0, "", "", "", 0)  # the locks of its keys are those of the folders
+
+
+class RootState(NamedTuple):
+    """What the store knows about the gateway's root."""
+
+    mark: str = ""  # stored before the root gets it
+    location: str = ""  # where it was marked
+    conditions: Conditions = Conditions()
+    error: str = ""
+    skipped: int = 0  # folders that are no buckets
+    skipped_examples: tuple[Problem, ...] = ()
+
+
+STATE: Final = properties.GATEWAY.as_record(RootState())
+
+
+class Gateway:
+    """Implements `core.hooks.GatewayRoot`. A gateway that is not writable only finds folders, and has no marks."""
+
+    def __init__(self, config: Config, settings: Origin) -> None:
+        self.settings = settings
+        self._config = config
+        self._has_defaults = False
+
+    def documents(self, store: Store, name: str) -> dict[str, str]:
+        writes = Writes(marks.new_mark(), True, STATE.read(store.metadata).conditions)
+        return self._attaching(store, name) | {ORIGIN_WRITES: writes.dump()}
+
+    def create(self, store: Store, new: NewBucket, op_id: str) -> None:
+        name = new.name
+        with (
+            origins_of(store).logging_outage(store, self.settings.name),
+            origins_of(store).locks.locked(store, _ROOT, name),
+        ):
+            if find_bucket(store, name) is not None:
+                store.metadata.create_bucket(new, op_id)  # raises the error that fits its owner
+                return
+            if exclusions(self.settings.exclude).matched(f"{name}/"):
+                raise InvalidBucketName("The gateway excludes folders of this name.", BucketName=name)
+            if len(self._served(store)) >= ORIGINS_MAX:
+                raise TooManyBuckets(f"A gateway can have {ORIGINS_MAX:,} buckets.")
+            root = self._root_for_change(store)
+            tasks.announce(store, tasks.ORIGINS)
+            if not root.create_folder(name):
+                raise BucketAlreadyExists(
+                    "The gateway's root already has a folder or a file of this name.", BucketName=name
+                )
+            try:
+                self._folder(store, Bucket(0, name, "", "", 0, documents=new.documents)).create_mark()
+                store.metadata.create_bucket(new, op_id)
+            except OutcomeUnknown:
+                raise
+            except S3Error:
+                with suppress(S3Error):
+                    root.remove_folder(name)
+                raise
+            _skip_first_scan(store, name)
+        commands.wake(store)
+
+    def has(self, bucket: Bucket) -> bool:
+        attachment = attachment_of(bucket)
+        return attachment is not None and attachment.is_scanned and attachment.origin == self._origin_of(bucket.name)
+
+    def delete(self, store: Store, bucket: Bucket) -> None:
+        name = bucket.name
+        with (
+            origins_of(store).logging_outage(store, self.settings.name),
+            origins_of(store).locks.locked(store, _ROOT, name),
+        ):
+            root = self._root_for_change(store)
+            if store.metadata.list_current(ListQuery(name, limit=1)).entries:
+                raise BucketNotEmpty(BucketName=name)
+            folder = self._folder(store, bucket)
+            is_marked = writes_of(bucket).is_marked and root.is_taken(name) and folder.is_marked()
+            try:
+                if not root.remove_folder(name):
+                    raise BucketNotEmpty(
+                        "The bucket's folder has files that are not listed: excluded, skipped, kept or new ones.",
+                        BucketName=name,
+                    )
+                delete_bucket(store, name)
+            except OutcomeUnknown, NoSuchBucket:
+                raise
+            except S3Error:
+                if is_marked:  # a write may have arrived while the folder was being removed
+                    root.create_folder(name)
+                    folder.create_mark()
+                raise
+
+    def require_root(self, store: Store) -> Writer:
+        """Return the root's writer. Raises: OriginUnavailable if it has not been marked, or is away."""
+        known = STATE.read(store.metadata)
+        root = origins_of(store).source(store, self.settings.name).writer(known.mark)
+        if not known.location:
+            raise OriginUnavailable(known.error or "the gateway's root has not been marked yet", "not ready")
+        if not root.is_marked():
+            raise OriginUnavailable(
+                f"the gateway's root lacks its mark. Is it unmounted, or was it replaced? To serve what is there now, "
+                f"create {'the folder' if self.settings.path else 'the empty object'} {OWN_FOLDER}/{known.mark} in "
+                f"{origins_of(store).location(self.settings.name)}",
+                "away",
+            )
+        return root
+
+    def run_forever(self, store: Store, owner_id: str) -> None:
+        every_s = DIRECTORY_LOOK_EVERY_S if self.settings.path else SERVICE_LOOK_EVERY_S
+        while not store.mode.is_retired:
+            is_done = False
+            with suppress(S3Error):  # the metadata may be unavailable
+                is_done = not store.mode.refusal(Effect.CHANGE) and not self.look(store, owner_id)
+            runtime.sleep(every_s if is_done else RETRY_S if self.settings.path else every_s / 4)
+
+    def look(self, store: Store, owner_id: str) -> str:
+        """Attach the new folders, create the default buckets once, and record the result. Return the error, or ""."""
+        known = STATE.read(store.metadata)
+        try:
+            marks.require_upgraded(store)
+            skipped = sorted(self._attach_new(store, self._marked_root(store), owner_id))
+            if self.settings.writable and not self._has_defaults:
+                self._create_defaults(store, owner_id)
+        except S3Error as failure:
+            error = status.reason_of(failure)
+            if error != known.error:
+                log.warning("gateway.failed", extra={"origin": self.settings.name, "reason": error})
+            STATE.update(store.metadata, lambda old: old._replace(error=error))
+            return error
+        examples = tuple(skipped[:EXAMPLES_MAX])
+        if (len(skipped), examples) != (known.skipped, known.skipped_examples):
+            for each in skipped:
+                log.warning("gateway.skipped", extra={"folder": each.key, "reason": each.reason})
+        STATE.update(
+            store.metadata, lambda old: old._replace(error="", skipped=len(skipped), skipped_examples=examples)
+        )
+        return ""
+
+    def _marked_root(self, store: Store) -> Writer:
+        """Mark the root at the first start, or if it has moved before it had any bucket."""
+        origins = origins_of(store)
+        source, location = origins.source(store, self.settings.name), origins.location(self.settings.name)
+        if not self.settings.writable:
+            return source.writer("")
+        known = STATE.read(store.metadata)
+        if known.location != location:
+            store.mode.admit(marks.CHANGES_ORIGIN)
+            root = source.writer(
+                STATE.update(store.metadata, lambda old: old._replace(mark=old.mark or marks.new_mark())).mark
+            )
+            if known.location and self._served(store):
+                self.require_root(store)
+            root.create_mark()
+            conditions = marks.probe(root, is_cluster=self._config.is_cluster)
+            STATE.update(store.metadata, lambda old: old._replace(location=location, conditions=conditions))
+        return self.require_root(store)
+
+    def _root_for_change(self, store: Store) -> Writer:
+        store.mode.admit(marks.CHANGES_ORIGIN)
+        marks.require_upgraded(store)
+        return self.require_root(store)
+
+    def _attach_new(self, store: Store, root: Writer, owner_id: str) -> Iterator[Problem]:
+        served, excluded = self._served(store), exclusions(self.settings.exclude)
+        for entry in runtime.paced(sorted(root.folders(FOLDERS_MAX))):
+            name = entry.key
+            if name in served or excluded.matched(f"{name}/"):
+                continue
+            if reason := _why_no_bucket(entry, len(served)) or self._attach(store, root, name, owner_id):
+                yield Problem.of(name, reason)
+            else:
+                served.add(name)
+
+    def _attach(self, store: Store, root: Writer, name: str, owner_id: str) -> str:
+        """Create the bucket of a folder. Return why it cannot have one, or ""."""
+        if name not in self._attached_otherwise() and find_bucket(store, name) is None:
+            with origins_of(store).locks.locked(store, _ROOT, name):
+                if root.is_taken(name):  # DeleteBucket may have removed it since the listing
+                    tasks.announce(store, tasks.ORIGINS)
+                    with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):
+                        create_bucket(store, self._spec(name, owner_id), self._attaching(store, name))
+                    commands.wake(store)
+                    return ""
+        attachment = (bucket := find_bucket(store, name)) and attachment_of(bucket)
+        if attachment and attachment.origin == self._origin_of(name):
+            return ""
+        return "another bucket has its name" if bucket or name in self._attached_otherwise() else "it has just vanished"
+
+    def _create_defaults(self, store: Store, owner_id: str) -> None:
+        for each in self._config.server.default_buckets:
+            if each.name not in self._attached_otherwise() and find_bucket(store, each.name) is None:
+                with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):
+                    create_bucket(store, self._spec(each.name, owner_id))
+        self._has_defaults = True
+
+    def _spec(self, name: str, owner_id: str) -> BucketSpec:
+        access = next((each.access for each in self._config.server.default_buckets if each.name == name), "")
+        return BucketSpec(name, owner_id, policy=canned(access, name) if access else None)
+
+    def _attaching(self, store: Store, name: str) -> dict[str, str]:
+        origin = self._origin_of(name)
+        return {ORIGIN: Attachment(origin, origins_of(store).location(origin)).dump(), READ_ONLY: WHY_READ_ONLY}
+
+    def _attached_otherwise(self) -> set[str]:
+        return {each.attach_as for each in self._config.storage.origins}
+
+    def _served(self, store: Store) -> set[str]:
+        """Return the names of the buckets that have or had a folder."""
+        found = (
+            find_bucket(store, name) for name in iterate.names(partial(store.metadata.configured, ORIGIN), ORIGINS_MAX)
+        )
+        attached = ((each.name, attachment_of(each)) for each in runtime.paced(found) if each)
+        return {name for name, attachment in attached if attachment and attachment.origin == self._origin_of(name)}
+
+    def _origin_of(self, folder: str) -> str:
+        return f"{self.settings.name}/{folder}"
+
+    def _folder(self, store: Store, bucket: Bucket) -> Writer:
+        return origins_of(store).source(store, self._origin_of(bucket.name)).writer(writes_of(bucket).mark)
+
+
+def _why_no_bucket(entry: Entry, buckets: int) -> str:
+    if rule := broken_bucket_rule(entry.key):
+        return f"a bucket's name {rule}"
+    return entry.obstacle or (f"a gateway can have {ORIGINS_MAX:,} buckets" if buckets >= ORIGINS_MAX else "")
+
+
+def _skip_first_scan(store: Store, name: str) -> None:
+    """Let a new, empty folder's bucket serve at once. After a crash, its first scan does the same."""
+    for _ in attempts_at("the bucket's origin"):
+        bucket = store.metadata.bucket(name)
+        attachment = commands.require_attachment(bucket)
+        status.change(store, bucket, lambda old: old._replace(has_started=True))
+        with suppress(ConditionalRequestConflict):
+            following = attachment._replace(state=State.FOLLOWING).dump()
+            store.metadata.put_document(name, ORIGIN, following, new_op_id(), bucket.generation)
+            return
