@@ -54,7 +54,8 @@ def test_folders_are_buckets_and_buckets_are_folders(serve, root, tmp_path):
         "public:download",
     )
     assert names(server) == ["photos", "public"]
-    assert 'folder="No Bucket"' in server.log() and "it is a symbolic link" in server.log()
+    assert 'folder="No Bucket"' in server.log()
+    assert "it is a symbolic link" in server.log()
     found(server, "photos").assert_serves({"a/b.jpg": b"picture"})
     assert "NoSuchBucketPolicy" in Attached(server, "photos").error("get_bucket_policy")
     assert "s3:GetObject" in server.client().get_bucket_policy(Bucket="public")["Policy"]
@@ -88,7 +89,8 @@ def test_a_bucket_with_any_unlisted_file_is_not_deleted(serve, root):
     for path in (root / "new/a.tmp", root / "new/empty/link", mark / "kept", root / "new/just-now"):
         path.symlink_to("nowhere") if path.name == "link" else path.write_bytes(b"x")
         assert "BucketNotEmpty" in bucket.error("delete_bucket")
-        assert (root / "new/empty/folder").is_dir() and mark.is_dir()
+        assert (root / "new/empty/folder").is_dir()
+        assert mark.is_dir()
         path.unlink()
     bucket.run("scan")
     bucket.s3.delete_bucket(Bucket="new")

@@ -2,9 +2,13 @@
 
 import json
 import os
+import random
 import shutil
 import stat
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from functools import partial
 
 import pytest
 from botocore.exceptions import ClientError
@@ -13,6 +17,7 @@ from bleepstore.cli.admin.client import AdminError
 from tests.support.commands import admin_request
 from tests.support.origins import Attached, files_in, with_origins, writable, write_files
 from tests.support.servers import boto_client
+from tests.support.waiting import eventually, let_pass, wait_until
 
 pytestmark = pytest.mark.full
 
@@ -50,7 +55,8 @@ def test_keys_that_no_path_can_be_are_refused_with_the_reason(attach):
     for key, reason in reasons.items():
         for body in (b"x", bytes(300_000)):
             error = bucket.error("put_object", Key=key, Body=body)
-            assert error.startswith("InvalidRequest") and reason in error
+            assert error.startswith("InvalidRequest")
+            assert reason in error
     for key in ("a//b", "folder", "n" * 256, "file/below"):
         bucket.delete(key)
     assert sorted(os.listdir(root)) == [".bleepstore", "file", "folder"]
@@ -132,41 +138,43 @@ def test_a_running_download_ends_with_the_bytes_that_it_began_with(attach):
 
 
 def test_no_conditional_write_replaces_a_change_of_another_program(attach):
-    """The other program's counter must be found again: in the file, in a write that has read it, or in a kept file."""
+    """The writers copy the number that they have read, so a smaller one than the program's last is a lost change."""
     bucket, root = attach(file=b"0 theirs")
-    seen, count = {0}, 3_000
+    outcomes, lost = Counter(), []
 
     def rewrite():
         while not theirs.done():
             try:
                 found = bucket.s3.get_object(Bucket=bucket.bucket, Key="file")
-                number = int(found["Body"].read().split()[0])
-                bucket.put("file", b"%d ours" % number, IfMatch=found["ETag"])
+                bucket.put("file", found["Body"].read().split()[0] + b" ours", IfMatch=found["ETag"])
+                outcomes["written"] += 1
             except ClientError as error:
-                assert error.response["Error"]["Code"] in (
-                    "PreconditionFailed",
-                    "SlowDown",
-                    "ServiceUnavailable",
-                    "InternalError",
-                )
+                outcomes[error.response["Error"]["Code"]] += 1
+
+    def has(number):
+        """A swap that has displaced the program's file is undone within moments, or else that file is kept."""
+        with suppress(FileNotFoundError):
+            paths = [root / "file", *mark_of(root).iterdir(), root / "file"]
+            return any(each.read_bytes().startswith(b"%d " % number) for each in paths)
 
     def change():
-        for number in range(1, count + 1):
+        dice = random.Random(0)
+        for number in range(1, 10_001):
             (root / "next").write_bytes(b"%d theirs" % number)
             os.utime(root / "next", ns=(number, number * 1_000))
             (root / "next").rename(root / "file")
-            if number % 10 == 0:
-                bucket.status()  # leaves the writers time to win
-            bodies = [(root / "file").read_bytes()]
-            if int(bodies[0].split()[0]) != number:  # a swap is about to be undone, once the key's lock is free
-                bodies = [bucket.get("file"), *files_in(mark_of(root)).values()]
-            seen.update({number} & {int(each.split()[0]) for each in bodies})
+            let_pass(dice.random() / 200)
+            if not eventually(partial(has, number)):
+                lost.append(number)
+                return
+        written = outcomes["written"]
+        wait_until(lambda: outcomes["written"] > written, "a write that wins")
 
     with ThreadPoolExecutor(4) as threads:
         theirs = threads.submit(change)
         for each in [threads.submit(rewrite) for _ in range(3)] + [theirs]:
             each.result()
-    assert seen == set(range(count + 1))
+    assert not lost
 
 
 def test_a_scan_removes_what_killed_writes_have_left_but_keeps_and_names_any_other_file(attach):
@@ -238,7 +246,8 @@ def test_what_the_bucket_lacks_is_refused_by_name(attach):
     ]  # fmt: skip
     for what, operation, parameters in refusals:
         error = bucket.error(operation, **parameters)
-        assert what in error and "writable origin" in error
+        assert what in error
+        assert "writable origin" in error
     calls = [
         ("a quota", lambda: admin_request(bucket.server, "PUT", "buckets", name, "quota", body={"max_bytes": 5})),
         ("never copied", lambda: bucket.call("PUT", origin=name, copy="all")),

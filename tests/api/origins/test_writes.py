@@ -94,7 +94,7 @@ def test_the_origin_has_each_change_when_it_is_acknowledged(bucket, origin, key,
         assert origin.get(key) == body == bucket.get(key)
     bucket.delete(key)
     assert origin.get(key) is None
-    assert key not in bucket.keys()
+    assert "NoSuchKey" in bucket.error("get_object", Key=key)
     bucket.delete(key)
 
 
@@ -220,14 +220,14 @@ def test_one_of_many_conditional_writers_wins(sides, bucket, origin, key):
 
     def attempt(number):
         try:
-            return bucket.put(key, b"%d" % number, IfNoneMatch="*") and number
+            return bucket.put(key, b"%d" % number, IfNoneMatch="*") and "won"
         except ClientError as error:
-            assert error.response["Error"]["Code"] == "PreconditionFailed"
-            return None
+            return error.response["Error"]["Code"]
 
     with ThreadPoolExecutor(8) as threads:
-        (winner,) = filter(None, threads.map(attempt, range(1, 9)))
-    assert origin.get(key) == b"%d" % winner
+        outcomes = list(threads.map(attempt, range(8)))
+    assert sorted(outcomes) == ["PreconditionFailed"] * 7 + ["won"]
+    assert origin.get(key) == b"%d" % outcomes.index("won")
 
 
 def test_readers_get_one_whole_version_with_its_own_headers_while_a_key_is_rewritten(bucket, key):
@@ -257,8 +257,8 @@ def test_writes_and_deletes_during_scans_are_neither_undone_nor_doubted(bucket, 
     for each in running:
         each.result()
     left = sorted(f"{key}{number}" for number in range(0, 80, 4))
-    assert [each for each in bucket.keys() if each.startswith(key)] == left
-    assert [each for each in origin.keys() if each.startswith(key)] == left  # noqa: SIM118 - not a dict
+    for keys in (bucket.keys(), origin.keys()):
+        assert [each for each in keys if each.startswith(key)] == left
     assert all(bucket.head(each)["Metadata"] == {"kept": "yes"} for each in left)
 
 

@@ -35,7 +35,7 @@ from tests.contract.metadata.renaming import rename
 from tests.contract.metadata.scene import OWNER, REGION, Scene, inline, race
 
 CHECKSUM = Checksum("CRC32", "AAAAAA==")
-ORIGIN_REF = BlobRef(f"@my.origin:Ab_-nonce.{string.punctuation} ".ljust(300, "/"))
+ORIGIN_REF = BlobRef(f"@my.origin:Ab_-nonce.{string.punctuation} ".ljust(360, "/"))
 DOCUMENTS = {ORIGIN: '{"origin": "my.origin"}', READ_ONLY: "it is a test"}
 
 
