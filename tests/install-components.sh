@@ -9,7 +9,7 @@ umask 022
 ALL="strace openssl curl postgres rqlite rqlite-stock redis aws mc minio minio-2023 rclone helm opentofu vault node azurite fake-gcs-server
      chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables grpcurl axe
      garage seaweedfs pythons ext4 xfs bun clickhouse hadoop java-sdk litestream minio-java mountpoint pgbackrest
-     registry s5cmd actionlint"
+     registry s5cmd actionlint versitygw"
 APPLICATIONS=tests/clients/applications/programs
 
 install() {
@@ -51,6 +51,7 @@ install() {
     s5cmd) conda s5cmd s5cmd=2.3.0 ;;
     seaweedfs) conda seaweedfs seaweedfs=4.18 ;;
     vault) conda vault vault=1.21 ;;
+    versitygw) go_program versitygw '' go install github.com/versity/versitygw/cmd/versitygw@v1.7.0 ;;
     xfs) debian mkfs.xfs xfsprogs ;;
     *) fail "there is no component '$1'. There are: $(echo $ALL)" ;;
   esac

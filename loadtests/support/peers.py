@@ -229,16 +229,17 @@ def versitygw(directory: Path, program: str) -> Iterator[Server]:
 
 
 @contextmanager
-def rclone(directory: Path, program: str, served: Path) -> Iterator[Server]:
-    """Run `rclone serve s3` with TLS. Each folder in `served` is a bucket. With ETags, it would hash the files."""
+def rclone(directory: Path, program: str, served: Path, *, is_writable: bool = False) -> Iterator[Server]:
+    """Run `rclone serve s3`, with TLS if it only reads. Each folder in `served` is a bucket. ETags would hash the files."""
     port, secret_key = free_port(), secrets.token_hex(16)
     public, private = setups.certificate(directory)
     command = [
         program, "serve", "s3", str(served), f"--addr=127.0.0.1:{port}", f"--auth-key={ACCESS_KEY},{secret_key}",
-        f"--cert={public}", f"--key={private}", "--read-only", "--etag-hash=", "--dir-cache-time=1h",
+        "--etag-hash=", "--dir-cache-time=1h", *(() if is_writable else (f"--cert={public}", f"--key={private}", "--read-only")),
     ]  # fmt: skip
     with _process(command, directory, {}, port) as pid:
-        yield _local("rclone", _said(program, "--version"), port, pid, ACCESS_KEY, secret_key, setup=Setup(tls=True))
+        setup = Setup(tls=not is_writable)
+        yield _local("rclone", _said(program, "--version"), port, pid, ACCESS_KEY, secret_key, setup=setup)
 
 
 @contextmanager

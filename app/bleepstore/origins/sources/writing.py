@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Sequence
 from typing import Final, NamedTuple
@@ -13,6 +14,7 @@ from bleepstore.origins.sources.base import Entry
 from bleepstore.storage.base import BlobSink
 
 OWN_FOLDER: Final = ".bleepstore"  # has the marks, and the probe's objects. No client can use this name
+MARK: Final = re.compile("[0-9a-f]{16}")
 
 
 class Unwritable(InvalidRequest):

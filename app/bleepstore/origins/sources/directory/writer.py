@@ -26,7 +26,7 @@ from bleepstore.origins.sources.directory.drafts import Draft
 from bleepstore.origins.sources.directory.folders import closed
 from bleepstore.origins.sources.directory.root import ABSENT, Root, names_in
 from bleepstore.origins.sources.directory.walk import DEPTH_MAX, entry_of, token_of
-from bleepstore.origins.sources.writing import OWN_FOLDER, FolderInTheWay, Outgoing, Unwritable, Writer
+from bleepstore.origins.sources.writing import MARK, OWN_FOLDER, FolderInTheWay, Outgoing, Unwritable, Writer
 from bleepstore.storage.base import BlobSink, BlobWriter
 from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.local.files import as_s3_errors
@@ -129,7 +129,7 @@ class DirectoryWriter(Writer):
         def tidy() -> list[str]:
             kept = []
             with closed(self._root.open()) as top_fd, closed(self._root.open_folder(top_fd, _OWN)) as own_fd:
-                for mark in os.listdir(own_fd):  # also those of earlier stores
+                for mark in filter(MARK.fullmatch, os.listdir(own_fd)):  # also those of earlier stores
                     with suppress(OSError), closed(self._root.open_folder(own_fd, mark)) as mark_fd:
                         kept += [f"{OWN_FOLDER}/{mark}/{name}" for name in drafts.clear(mark_fd)]
             return sorted(kept)
