@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import base64
 from collections.abc import Iterator
-from contextlib import closing
 from functools import partial
-from hashlib import md5
 from itertools import accumulate
 from typing import Final, NamedTuple
 
-from bleepstore import runtime
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.integrity.expected import is_md5_etag
 from bleepstore.core.objects import read
@@ -19,9 +15,9 @@ from bleepstore.domain import multipart
 from bleepstore.domain.encryption import CRC, SSE_C, Seal, sealed_bytes
 from bleepstore.domain.errors import BlobMissing
 from bleepstore.domain.types import Checksum, Content, Part, Version
+from bleepstore.s3_client.bodies import with_md5
 from bleepstore.s3_client.client import Stream
 
-BUFFERED_MAX_BYTES: Final = 256 << 10  # a longer body is read while it is sent
 RECUT_MIN_BYTES: Final = 16 << 20  # the size of the parts into which an object is cut anew
 
 
@@ -83,22 +79,10 @@ def ordinary(store: Store, version: Version) -> list[Piece]:
 
 
 def body_of(store: Store, piece: Piece) -> tuple[bytes | Stream, str]:
-    """Return a piece's request body and its Content-MD5. A long piece whose MD5 is unknown is read twice."""
+    """Return a piece's request body and its Content-MD5."""
     encryption = piece.source.encryption
     data_key = None if encryption is None else store.keys.unwrap(encryption)
-    opener = partial(_open, store, piece, data_key)
-    digest = md5(usedforsecurity=False)
-    body: bytes | Stream = Stream(piece.size_bytes, opener)
-    if piece.size_bytes <= BUFFERED_MAX_BYTES:
-        with closing(opener()) as chunks:
-            body = b"".join(chunks)
-        if not piece.md5_hex:
-            digest.update(body)
-    elif not piece.md5_hex:
-        with closing(opener()) as chunks:
-            for chunk in chunks:
-                runtime.offload(digest.update, chunk)
-    return body, base64.b64encode(bytes.fromhex(piece.md5_hex) or digest.digest()).decode()
+    return with_md5(Stream(piece.size_bytes, partial(_open, store, piece, data_key)), piece.md5_hex)
 
 
 def _fit_requests(pieces: list[Piece]) -> bool:

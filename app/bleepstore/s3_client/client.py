@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import re
+import select
 import socket
 import ssl
 import time
@@ -35,6 +36,7 @@ CONNECT_MAX_S: Final = 10.0
 SILENCE_MAX_S: Final = 120.0  # a service may need this long to complete a multipart upload
 CONTINUE_MAX_S: Final = 1.0  # some proxies never send "100 Continue", and wait for the body (RFC 9110, 10.1.1)
 IDLE_MAX_S: Final = 15.0  # a firewall may silently forget an older connection
+ONCE_IDLE_MAX_S: Final = 4.0  # for a request that cannot be repeated: many servers close a connection after 5 s
 CONNECTING_MAX: Final = 4  # threads that resolve the name and shake hands
 PARTS_AT_ONCE: Final = 4
 RESPONSE_MAX_BYTES: Final = 1 << 20
@@ -83,6 +85,9 @@ class Response(NamedTuple):
 
     def text(self, name: str) -> str:
         return xml_reader.text(self.body, name)
+
+
+Request = Callable[[str, str, Pairs, Pairs, bytes], Response]  # like `Client.request`
 
 
 class Download:
@@ -148,6 +153,7 @@ class Client:
         self._url = urlsplit(endpoint)
         self._secret_key, self._token = secret_key, token
         self._is_read_only = is_read_only
+        self._may_resend = True
         self._threads = runtime.Threads(CONNECTING_MAX)
         self._idle: list[tuple[_Connection, float]] = []
 
@@ -165,6 +171,12 @@ class Client:
     def with_timeouts(self, connect_max_s: float, silence_max_s: float) -> Client:
         client = copy(self)
         client._connect_max_s, client._silence_max_s = connect_max_s, silence_max_s
+        return client
+
+    def without_resending(self) -> Client:
+        """Return a client that fails if a reused connection breaks, because the service may have had the request."""
+        client = copy(self)
+        client._may_resend = False
         return client
 
     def redirected(self, error: Rejected) -> Client:
@@ -216,14 +228,18 @@ class Client:
         before_commit: Callable[[list[Response]], object] = lambda _: None,
         on_begin: Callable[[str], object] = lambda _: None,
         on_end: Callable[[str], object] = lambda _: None,
+        request: Request | None = None,
     ) -> Response:
-        """Store an object with a multipart upload. After an S3Error, try to abort the upload, and raise that error.
+        """Store an object with a multipart upload. After a failure, try to abort the upload, and raise that error.
 
         `parts` has a function for each part number, which sends the part with the given query. The headers `first` go
         with the first request, and `last` with the one that commits. `on_begin` gets the upload's id, and so does
-        `on_end` once the upload is known to be completed or aborted.
+        `on_end` once the upload is known to be completed or aborted. `request` sends all that is not a part.
         """
-        upload_id = self.request("POST", key, [("uploads", ""), *query], first).text("UploadId")
+        request = request or self.request
+        upload_id = request("POST", key, [("uploads", ""), *query], first, b"").text("UploadId")
+        if not upload_id:  # without one, the service might store a part as the whole object
+            raise Unavailable("the response has no upload id")
         on_begin(upload_id)
         upload = [("uploadId", upload_id)]
         try:
@@ -232,18 +248,18 @@ class Client:
             before_commit(stored)
             algorithm = dict(first).get("x-amz-checksum-algorithm", "")
             listed = (_listed_part(*each, algorithm) for each in zip(parts, stored, strict=True))
-            response = self.request("POST", key, upload, last, nested("CompleteMultipartUpload", *listed).encode())
-        except S3Error:
+            response = request("POST", key, upload, last, nested("CompleteMultipartUpload", *listed).encode())
+        except Exception:
             with suppress(S3Error):
-                self.abort_upload(key, upload_id, abort_headers)
+                self.abort_upload(key, upload_id, abort_headers, request)
                 on_end(upload_id)
             raise
         on_end(upload_id)
         return response
 
-    def abort_upload(self, key: str, upload_id: str, headers: Pairs) -> None:
+    def abort_upload(self, key: str, upload_id: str, headers: Pairs, request: Request | None = None) -> None:
         with suppress(Rejected):  # it was completed
-            self.request("DELETE", key, [("uploadId", upload_id)], headers)
+            (request or self.request)("DELETE", key, [("uploadId", upload_id)], headers, b"")
 
     def close(self) -> None:
         while self._idle:
@@ -279,8 +295,11 @@ class Client:
     def _exchange(self, head: bytes, body: bytes | Stream) -> Download:
         try:
             if connection := self._idle_connection():
-                with suppress(ConnectionError, ssl.SSLError):  # the service may have closed it while it was idle
+                try:
                     return self._use(connection, head, body)
+                except ConnectionError, ssl.SSLError:  # the service may have closed it while it was idle
+                    if not self._may_resend:
+                        raise
             return self._use(self._threads.offload(self._connect), head, body)
         except OSError as error:
             raise Unavailable(f"no response: {why_refused(error) or error.strerror or error}") from error
@@ -289,7 +308,8 @@ class Client:
         with suppress(IndexError):  # another thread has taken the last one
             while self._idle:
                 connection, since_s = self._idle.pop()
-                if time.monotonic() - since_s <= IDLE_MAX_S:
+                idle_s = time.monotonic() - since_s
+                if idle_s <= IDLE_MAX_S if self._may_resend else idle_s <= ONCE_IDLE_MAX_S and connection.is_silent():
                     return connection
                 connection.close()
         return None
@@ -342,7 +362,9 @@ def _error_in(response: Response) -> Unavailable | Rejected:
         code, message = str(document["Code"]), str(document["Message"])
     reason = f"{status} {code} {message}".strip()[:REASON_MAX_CHARS]
     if status in _PASSING or code in _PASSING_CODES:
-        return Unavailable(reason)
+        passing = Unavailable(reason)
+        passing.answer, passing.remote_code = status, code
+        return passing
     region = response.headers.get("x-amz-bucket-region") or response.text("Region")
     is_marker = response.headers.get("x-amz-delete-marker") == "true"
     return Rejected(reason, status, code, region, key=response.text("Key"), is_marker=is_marker)
@@ -366,6 +388,12 @@ class _Connection(Connection):
         self.send(head + body)
         runtime.wait_for_socket(self._descriptor, silence_max_s, is_write=False)  # a read would find nothing yet
         return self._final_head()
+
+    def is_silent(self) -> bool:
+        """Return whether there is nothing to read. An idle connection becomes readable when the service closes it."""
+        poll = select.poll()
+        poll.register(self._descriptor, select.POLLIN)
+        return not poll.poll(0)
 
     def body(self, status: int, headers: dict[str, str]) -> Iterator[bytes]:
         return self.read_body(status, headers) if self._has_body else iter(())

@@ -9,6 +9,9 @@ from bleepstore.util.tls_client import why_refused
 class Unavailable(ServiceUnavailable):
     """The service accepts nothing at the moment. The message does not contain its address."""
 
+    answer = 0  # the service's HTTP status, if it has sent one
+    remote_code = ""
+
 
 class Rejected(InvalidRequest):
     """A request was refused. `answer` is the service's HTTP status, or 0 if the refusal is this server's own."""

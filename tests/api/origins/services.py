@@ -88,6 +88,28 @@ class S3Bucket(Bucket):
     def delete(self, key):
         self.s3.delete_object(Bucket=self.name, Key=key)
 
+    def get(self, key):
+        try:
+            return self.s3.get_object(Bucket=self.name, Key=key)["Body"].read()
+        except self.s3.exceptions.NoSuchKey:
+            return None
+
+    def keys(self):
+        pages = self.s3.get_paginator("list_objects_v2").paginate(Bucket=self.name)
+        return sorted(each["Key"] for page in pages for each in page.get("Contents", ()))
+
+    def details(self, key):
+        """Return the Content-Type, the Cache-Control and the metadata."""
+        found = self.s3.head_object(Bucket=self.name, Key=key)
+        metadata = {name.lower(): value for name, value in found["Metadata"].items()}
+        return found["ContentType"], found.get("CacheControl"), metadata
+
+    def tags(self, key):
+        return {each["Key"]: each["Value"] for each in self.s3.get_object_tagging(Bucket=self.name, Key=key)["TagSet"]}
+
+    def remove(self):
+        self.s3.delete_bucket(Bucket=self.name)
+
 
 class GcpBucket(Bucket):
     backend = "gcp"
@@ -106,6 +128,20 @@ class GcpBucket(Bucket):
 
     def delete(self, key):
         self._bucket.delete_blob(key)
+
+    def get(self, key):
+        blob = self._bucket.get_blob(key)
+        return blob and blob.download_as_bytes(raw_download=True)
+
+    def keys(self):
+        return sorted(each.name for each in self._bucket.list_blobs())
+
+    def details(self, key):
+        blob = self._bucket.get_blob(key)
+        return blob.content_type, blob.cache_control, blob.metadata or {}
+
+    def remove(self):
+        self._bucket.delete()
 
 
 class AzureBucket(Bucket):
@@ -126,3 +162,20 @@ class AzureBucket(Bucket):
 
     def delete(self, key):
         self.container.delete_blob(key)
+
+    def get(self, key):
+        blob = self.container.get_blob_client(key)
+        return blob.download_blob(decompress=False).readall() if blob.exists() else None
+
+    def keys(self):
+        return sorted(self.container.list_blob_names())
+
+    def details(self, key):
+        found = self.container.get_blob_client(key).get_blob_properties()
+        return found.content_settings.content_type, found.content_settings.cache_control, found.metadata
+
+    def tags(self, key):
+        return self.container.get_blob_client(key).get_blob_tags()
+
+    def remove(self):
+        self.container.delete_container()

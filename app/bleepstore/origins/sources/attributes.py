@@ -13,6 +13,7 @@ from bleepstore.domain.types import Attributes, Tags
 from bleepstore.origins.sources.base import Unreadable
 from bleepstore.util.xml_reader import parse
 
+METADATA: Final = "x-amz-meta-"
 TEXT_MAX_CHARS: Final = 16_384  # the limit for an object's headers, and separately for its tags
 
 _STORED: Final = ("Content-Encoding", "Cache-Control", "Content-Disposition", "Content-Language", "Expires")
@@ -38,6 +39,20 @@ def attributes_in(headers: Mapping[str, str], metadata_prefix: str) -> Attribute
     redirect = found.get("x-amz-website-redirect-location", "")
     _require_small([*stored, *metadata, ("", redirect)], "headers")
     return Attributes(tuple(stored), tuple(metadata), website_redirect=redirect or None)
+
+
+def headers_of(attributes: Attributes) -> list[tuple[str, str]]:
+    """Return the stored headers and the user metadata as S3's headers, with names in lower case."""
+    metadata = [(METADATA + name, value) for name, value in attributes.user_metadata]
+    return [(name.lower(), value) for name, value in attributes.headers] + metadata
+
+
+def is_read_back(header: str, value: str) -> bool:
+    """Return whether `attributes_in` leaves one of S3's headers as it is."""
+    try:
+        return (header, value) in headers_of(attributes_in({header: value}, METADATA))
+    except Unreadable, UnicodeError:
+        return False
 
 
 def tags_in(document: bytes) -> Tags:

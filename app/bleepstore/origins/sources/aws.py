@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
@@ -18,7 +18,7 @@ from bleepstore.domain.errors import OriginIsThisStore
 from bleepstore.domain.names import READER_HEADER
 from bleepstore.domain.types import Checksum, Tags
 from bleepstore.origins.sources import remote
-from bleepstore.origins.sources.attributes import attributes_in, milliseconds, tags_in
+from bleepstore.origins.sources.attributes import METADATA, attributes_in, is_read_back, milliseconds, tags_in
 from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, OriginUnavailable, Unreadable
 from bleepstore.origins.status import log
 from bleepstore.s3_client.client import Client, Download, Pairs
@@ -38,7 +38,9 @@ PAGE_PATIENCE: Final = 6  # a full page may take this many times as long to begi
 
 _ETAG: Final = re.compile(r"[0-9a-f]{32}(-[0-9]{1,5})?")
 # MinIO's file system mode gives this ETag to every file that did not arrive through S3. We add the time to it.
-_CONSTANT: Final = re.compile(r"(0{32}(?:-[0-9]+)?)(?:@(-?[0-9]+))?")
+CONSTANT: Final = re.compile(r"(0{32}(?:-[0-9]+)?)(?:@(-?[0-9]+))?")
+_DATE: Final = re.compile(r"[A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4} \d\d:\d\d:\d\d GMT")
+_THROTTLED: Final = ("SlowDown", "ThrottlingException", "KMS.ThrottlingException")
 _ARCHIVES: Final = ("GLACIER", "DEEP_ARCHIVE")
 # Some services unpack a gzip-encoded object unless the request accepts gzip. Others compress any object if it does.
 _ENCODINGS: Final = (("accept-encoding", "identity"), ("accept-encoding", "gzip"))
@@ -51,22 +53,55 @@ class S3Source(remote.RemoteSource):
     has_exact_tokens = False
 
     def __init__(self, origin: Origin, config: Config, store_id: str) -> None:
-        super().__init__(origin, origin.aws.prefix)
-        self._client = client_for(origin, config)
+        super().__init__(origin)
+        self.client = client_for(origin, config)
         self._uses_chain = not (origin.anonymous or origin.aws.access_key_id)
         self._identity = [(READER_HEADER, store_id)] if store_id else []
-        self._may_hide_tags = not origin.anonymous
+        self.has_tagging = not origin.anonymous  # until the service says otherwise
         self._is_aws = False  # other services may serve objects of an archive class without a restore
 
-    def _list(self, prefix: str, cursor: str, limit: int, after: str = "") -> remote.Page:
+    def can_hold(self, header: str, value: str) -> bool:
+        if header == "expires" and not _DATE.fullmatch(value):  # services drop or reformat anything else
+            return False
+        if self.settings.aws.endpoint_url and ("  " in value or "\t" in value):  # Garage rejects the signature then
+            return False
+        return value.isascii() and is_read_back(header, value)  # AWS encodes other characters by RFC 2047
+
+    def can_hold_tags(self, tags: Tags) -> bool:
+        is_accepted = not self.settings.aws.endpoint_url or all((key + value).isascii() for key, value in tags)
+        return self.settings.tags and self.has_tagging and is_accepted
+
+    def exchange[T](self, send: Callable[[Client, Pairs], T], headers: Pairs, silence_max_s: float) -> T:
+        """Call `send` with a client that has current keys, and with the headers. Correct a wrong region once."""
+        client = self.client
+        if self._uses_chain:
+            keys = self.threads.offload(lambda: self._chain.get_frozen_credentials())  # noqa: PLW0108 - it may block
+            client = client.with_keys(keys.access_key, keys.secret_key, keys.token or "")
+        client = client.with_timeouts(retry.CONNECT_TIMEOUT_S, silence_max_s)
+        headers = [*headers, *self._identity]
+        try:
+            return send(client, headers)
+        except Rejected as error:
+            if error.remote_code == OriginIsThisStore.code:
+                raise OriginUnavailable(
+                    f"the origin {self.settings.name} is this very store. Set its endpoint_url to an address that still "
+                    "leads to the other service"
+                ) from None
+            if self._uses_chain and error.remote_code in _STALE_KEYS:
+                self.threads.offload(self._chain.replace)
+            client = self.client = client.redirected(error)
+        return send(client, headers)
+
+    def _list(self, prefix: str, cursor: str, limit: int, after: str = "", delimiter: str = "") -> remote.Page:
         query = [OBJECTS, ENCODED, ("prefix", prefix), ("max-keys", str(limit)), ("continuation-token", cursor)]
-        query.append(("start-after", after))
+        query += [("start-after", after), ("delimiter", delimiter)]
         restores = [("x-amz-optional-object-attributes", "RestoreStatus")] if self._is_aws else []
         patience = PAGE_PATIENCE if limit == remote.PAGE_ENTRIES_MAX else 1
         response = self._send("GET", "", [each for each in query if each[1]], restores, patience).whole(PAGE_MAX_BYTES)
         self._is_aws = response.headers.get("server") == "AmazonS3"
         page = ListingPage(parse(response.body), "surrogateescape")
         entries = [_listed(each, shows_restores=bool(restores)) for each in page.items()]
+        entries += map(Entry, page.folders())
         return remote.Page(entries, "" if page.is_last else dict(page.markers)["continuation-token"])
 
     def _head(self, name: str) -> Description:
@@ -88,11 +123,12 @@ class S3Source(remote.RemoteSource):
             if is_multipart or self.settings.verify_etags:
                 etag = shape[0]
         entry = _entry(name, int(found["content-length"]), milliseconds(found["last-modified"]), version, etag)
-        return Description(entry, attributes_in(found, "x-amz-meta-"), tags, _checksum(found))
+        exact = remote.exact_token_of(entry, _timed(version, entry.modified_ms))
+        return Description(entry, attributes_in(found, METADATA), tags, _checksum(found), exact)
 
     def _get(self, name: str, version: str, size_bytes: int, start: int, end: int) -> upstream.Download:
         time_s = None
-        if constant := _CONSTANT.fullmatch(version):
+        if constant := CONSTANT.fullmatch(version):
             version, time_s = constant.groups()
         wanted = [("if-match", f'"{version}"'), ("range", f"bytes={start}-{end - 1}")]
         for encoding in _ENCODINGS:
@@ -116,6 +152,8 @@ class S3Source(remote.RemoteSource):
             return Trouble(
                 kind, str(error).rstrip("."), _CHECK_KEYS if is_stale or error.answer == 403 else _CHECK_PLACE
             )
+        if isinstance(error, Unavailable) and (error.answer == 429 or error.remote_code in _THROTTLED):
+            return Trouble(Kind.THROTTLED, str(error))
         if isinstance(error, Rejected | Unavailable):
             return Trouble(Kind.AWAY if may_pass(error) else Kind.REFUSED, str(error))
         return None
@@ -150,7 +188,7 @@ class S3Source(remote.RemoteSource):
         An object may have tags although the header is absent. AWS omits it if the credentials may not read tags, and
         some services never send it.
         """
-        may_have_tags = count != "0" if count else self._may_hide_tags
+        may_have_tags = count != "0" if count else self.has_tagging
         if not (self.settings.tags and may_have_tags):
             return ()
         try:
@@ -162,8 +200,8 @@ class S3Source(remote.RemoteSource):
             if error.remote_code == "AccessDenied":
                 problem = "the origin denies access to its tags (s3:GetObjectTagging)"
                 raise Unreadable(self._without_tags(problem)) from None
-            if error.answer == 501 or error.remote_code == "NotImplemented":
-                self._may_hide_tags = False
+            if error.answer in (405, 501) or error.remote_code == "NotImplemented":
+                self.has_tagging = False
             elif not error.lacks_subresource:
                 raise
         if count:
@@ -171,30 +209,16 @@ class S3Source(remote.RemoteSource):
         return ()
 
     def _send(self, method: str, name: str, query: Pairs, headers: Pairs = (), patience: int = 1) -> Download:
-        client = self._client.with_timeouts(retry.CONNECT_TIMEOUT_S, retry.READ_TIMEOUT_S * patience)
-        if self._uses_chain:
-            keys = self._chain.get_frozen_credentials()
-            client = client.with_keys(keys.access_key, keys.secret_key, keys.token or "")
-        request = name, query, [*headers, *self._identity]
-        try:
-            return client.download(*request, is_head=method == "HEAD")
-        except Rejected as error:
-            if error.remote_code == OriginIsThisStore.code:
-                raise OriginUnavailable(
-                    f"the origin {self.settings.name} is this very store. Set its endpoint_url to an address that still "
-                    "leads to the other service"
-                ) from None
-            if self._uses_chain and error.remote_code in _STALE_KEYS:
-                self._chain.replace()
-            client = client.redirected(error)
-            self._client = client
-        return client.download(*request, is_head=method == "HEAD")
+        def download(client: Client, sent: Pairs) -> Download:
+            return client.download(name, query, sent, is_head=method == "HEAD")
+
+        return self.exchange(download, headers, retry.READ_TIMEOUT_S * patience)
 
     @cached_property
     def _chain(self) -> ChainCredentials:
         from bleepstore.storage.aws.credentials import chain_credentials
 
-        return chain_credentials(self.settings.aws.region)
+        return self._parent._chain if self._parent else chain_credentials(self.settings.aws.region)
 
 
 def client_for(origin: Origin, config: Config) -> Client:
@@ -214,7 +238,7 @@ def client_for(origin: Origin, config: Config) -> Client:
     keys = ("", "") if origin.anonymous else (settings.access_key_id, settings.secret_access_key)
     return Client(
         f"{url.scheme}://{host}", bucket, region, *keys, certificate=config.client,
-        ca_file=os.environ.get("AWS_CA_BUNDLE", ""), bucket_path=path, is_read_only=True,
+        ca_file=os.environ.get("AWS_CA_BUNDLE", ""), bucket_path=path, is_read_only=not origin.writable,
     )  # fmt: skip
 
 
@@ -269,10 +293,12 @@ def _listed(item: Item, *, shows_restores: bool) -> Entry:
 
 
 def _entry(name: str, size_bytes: int, modified_ms: int, version: str, etag: str, obstacle: str = "") -> Entry:
-    if _CONSTANT.fullmatch(version):
-        version = f"{version}@{modified_ms // 1_000}"
-        etag = ""
-    return remote.entry_of(name, size_bytes, modified_ms, version, etag, obstacle)
+    etag = "" if CONSTANT.fullmatch(version) else etag
+    return remote.entry_of(name, size_bytes, modified_ms, _timed(version, modified_ms), etag, obstacle)
+
+
+def _timed(version: str, modified_ms: int) -> str:
+    return f"{version}@{modified_ms // 1_000}" if CONSTANT.fullmatch(version) else version
 
 
 def _checksum(found: Mapping[str, str]) -> Checksum | None:

@@ -5,14 +5,16 @@ Entries have no `etag`, because a blob's Content-MD5 is whatever its writer has 
 
 from __future__ import annotations
 
+import re
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote, unquote, urlencode
 
 from bleepstore.config import Config
 from bleepstore.config.values.origins import Origin
+from bleepstore.domain.types import Tags
 from bleepstore.origins.sources import remote
-from bleepstore.origins.sources.attributes import attributes_in, milliseconds, tags_in
+from bleepstore.origins.sources.attributes import METADATA, attributes_in, is_read_back, milliseconds, tags_in
 from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, Unreadable
 from bleepstore.storage.remote.retry import Trouble
 from bleepstore.storage.remote.upstream import Download
@@ -30,7 +32,9 @@ else:
     http_pool = LazyModule("bleepstore.storage.remote.http_pool")
 
 _FOLDER: Final = "hdi_isfolder"  # the metadata that marks a directory
-_OBSTACLES: Final = {
+_METADATA_NAME: Final = re.compile(r"[a-z_][a-z0-9_]*")  # an identifier of C#
+_TAG: Final = re.compile(r"[A-Za-z0-9 +./:=_-]*")
+OBSTACLES: Final = {
     "BlobArchived": remote.ARCHIVED,
     "BlobBeingRehydrated": remote.ARCHIVED,
     "BlobUsesCustomerSpecifiedEncryption": remote.CUSTOMER_KEY,
@@ -39,17 +43,26 @@ _OBSTACLES: Final = {
 
 class AzureSource(remote.RemoteSource):
     def __init__(self, origin: Origin, config: Config, store_id: str) -> None:
-        super().__init__(origin, origin.azure.prefix)
+        super().__init__(origin)
 
-    def _list(self, prefix: str, cursor: str, limit: int, after: str = "") -> remote.Page:
-        wanted = [each for each in (("prefix", prefix), ("marker", cursor), ("maxresults", limit)) if each[1]]
+    def can_hold(self, header: str, value: str) -> bool:
+        name = header.removeprefix(METADATA)
+        has_place = header != "expires" if name == header else name != _FOLDER and bool(_METADATA_NAME.fullmatch(name))
+        return has_place and bool(value) and value.isascii() and is_read_back(header, value)
+
+    def can_hold_tags(self, tags: Tags) -> bool:
+        return self.settings.tags and all(_TAG.fullmatch(key + value) for key, value in tags)
+
+    def _list(self, prefix: str, cursor: str, limit: int, after: str = "", delimiter: str = "") -> remote.Page:
+        given = {"prefix": prefix, "marker": cursor, "maxresults": limit, "delimiter": delimiter}
+        wanted = [each for each in given.items() if each[1]]
         query = f"restype=container&comp=list&include=metadata&{urlencode(wanted, quote_via=quote)}"
-        page = parse(self._container.send("GET", "", query).content)
+        page = parse(self.container.send("GET", "", query).content)
         if page.tag != "EnumerationResults":
             raise ValueError("it is not a listing")
-        return remote.Page(
-            list(filter(None, map(_listed, page.iterfind("Blobs/Blob")))), page.findtext("NextMarker", "")
-        )
+        entries = list(filter(None, map(_listed, page.iterfind("Blobs/Blob"))))
+        entries += [Entry(_name_in(each)) for each in page.iterfind("Blobs/BlobPrefix")]
+        return remote.Page(entries, page.findtext("NextMarker", ""))
 
     def _head(self, name: str) -> Description:
         found = self._send("HEAD", name).headers
@@ -65,8 +78,9 @@ class AzureSource(remote.RemoteSource):
             tags = tags_in(self._send("GET", name, "comp=tags").content) if has_tags else ()
         except remote.Forbidden:
             raise Unreadable(self._without_tags("the origin denies access to its tags")) from None
-        entry = remote.entry_of(name, size_bytes, milliseconds(found["last-modified"]), found["etag"].strip('"'))
-        return Description(entry, attributes_in(found, "x-ms-meta-"), tags)
+        version = found["etag"].strip('"')
+        entry = remote.entry_of(name, size_bytes, milliseconds(found["last-modified"]), version)
+        return Description(entry, attributes_in(found, "x-ms-meta-"), tags, None, remote.exact_token_of(entry, version))
 
     def _get(self, name: str, version: str, size_bytes: int, start: int, end: int) -> Download:
         headers = {"If-Match": f'"{version}"', "x-ms-range": f"bytes={start}-{end - 1}"}
@@ -83,12 +97,12 @@ class AzureSource(remote.RemoteSource):
         """Send a request for a blob. If `read` is given, add those headers and stream the response."""
         if obstacle := _obstacle_in(name):
             raise Unreadable(obstacle)
-        container = self._container
+        container = self.container
         headers = {"Accept-Encoding": "identity", **(read or {})}
         try:
             return container.send(method, name, query, headers, is_stream=read is not None)
         except errors.ResponseError as error:
-            if obstacle := _OBSTACLES.get(errors.code_of(error), ""):
+            if obstacle := OBSTACLES.get(errors.code_of(error), ""):
                 raise Unreadable(obstacle) from None
             status = error.status_code
             if status not in (403, 404, 412, 416):
@@ -101,15 +115,15 @@ class AzureSource(remote.RemoteSource):
         raise ObjectChanged
 
     @cached_property
-    def _container(self) -> backend.AzureUpstream:
+    def container(self) -> backend.AzureUpstream:
+        if self._parent:
+            return self._parent.container
         return backend.AzureUpstream(self.settings.azure, is_anonymous=self.settings.anonymous)
 
 
 def _listed(blob: _Element) -> Entry | None:
-    name = blob.findtext("Name", "")
+    name = _name_in(blob)
     found = {each.tag: each.text or "" for each in blob.iterfind("Properties/*")}
-    if blob.find("Name[@Encoded='true']") is not None:
-        name = unquote(name, errors="surrogateescape")
     size_bytes = int(found["Content-Length"])
     mark = next((each.text or "" for each in blob.iterfind("Metadata/*") if each.tag.lower() == _FOLDER), "")
     if _is_folder(size_bytes, found.get("ResourceType"), mark):
@@ -120,6 +134,11 @@ def _listed(blob: _Element) -> Entry | None:
     return remote.entry_of(
         name, size_bytes, milliseconds(found["Last-Modified"]), found["Etag"].strip('"'), "", obstacle
     )
+
+
+def _name_in(listed: _Element) -> str:
+    name = listed.findtext("Name", "")
+    return name if listed.find("Name[@Encoded='true']") is None else unquote(name, errors="surrogateescape")
 
 
 def _is_folder(size_bytes: int, resource_type: str | None, mark: str) -> bool:

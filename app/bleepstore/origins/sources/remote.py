@@ -7,12 +7,14 @@ from __future__ import annotations
 
 import re
 from abc import abstractmethod
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import closing, suppress
+from copy import copy
 from functools import partial
+from importlib import import_module
 from itertools import groupby
 from os.path import commonprefix
-from typing import Final, NamedTuple, NoReturn
+from typing import TYPE_CHECKING, Final, NamedTuple, NoReturn, Self
 
 from bleepstore import runtime
 from bleepstore.config import ConfigError
@@ -27,6 +29,9 @@ from bleepstore.storage.remote.retry import ATTEMPTS_MAX, Calls, Kind, Trouble, 
 from bleepstore.storage.remote.upstream import Download
 from bleepstore.util import extras
 
+if TYPE_CHECKING:
+    from bleepstore.origins.sources.writing import Writer
+
 PAGE_ENTRIES_MAX: Final = 1_000
 PROBE_ENTRIES_MAX: Final = 10
 LATER_PAGE_ATTEMPTS_MAX: Final = 6  # more than for the first page, because a failure wastes all earlier pages
@@ -34,14 +39,16 @@ SIZES_KEYS_MAX: Final = 400  # keys that one request looks for; a short page nee
 SIZES_SPARE_ENTRIES: Final = 100  # for other objects among and before those keys
 SIZES_AT_ONCE: Final = 8
 
+EMPTY: Final = "0:"  # the token of every empty object
 ARCHIVED: Final = "it is archived"
 CUSTOMER_KEY: Final = "it is encrypted with a customer's key"
 
+_WRITERS: Final = {"aws": "S3Writer", "gcp": "GcpWriter", "azure": "AzureWriter"}  # each in BACKEND_writer.py
 _VERSION: Final = re.compile(r"[ -~]{1,180}")
 
 
 class Page(NamedTuple):
-    entries: list[Entry]  # their keys still include the prefix
+    entries: list[Entry]  # their keys still include the prefix. A folder has nothing but its key
     cursor: str  # empty on the last page
 
 
@@ -60,8 +67,13 @@ def entry_of(name: str, size_bytes: int, modified_ms: int, version: str, etag: s
         return Entry(name, size_bytes, modified_ms, obstacle="it has no usable ETag")
     return Entry(
         key=name, size_bytes=size_bytes, modified_ms=modified_ms,
-        token=f"{size_bytes}:{version}" if size_bytes else "0:", etag=etag, obstacle=obstacle,
+        token=f"{size_bytes}:{version}" if size_bytes else EMPTY, etag=etag, obstacle=obstacle,
     )  # fmt: skip
+
+
+def exact_token_of(entry: Entry, version: str) -> str:
+    """Return the token with the version that an empty object's entry leaves out."""
+    return f"0:{version}" if entry.token == EMPTY and _VERSION.fullmatch(version) else ""
 
 
 class RemoteSource(Source):
@@ -73,26 +85,41 @@ class RemoteSource(Source):
 
     has_cheap_sizes = False
 
-    def __init__(self, origin: Origin, prefix: str) -> None:
-        super().__init__(origin)
-        self._prefix = prefix
-        self._threads = runtime.Threads(runtime.REMOTE_THREADS, THREAD_WAIT_MAX_S)
-        self._calls = _OriginCalls(origin.name, self._trouble)
+    def __init__(self, origin: Origin) -> None:
+        self.threads = runtime.Threads(runtime.REMOTE_THREADS, THREAD_WAIT_MAX_S)
+        self._parent: Self | None = None  # has the sessions and credentials, which are made by the first request
+        self._use(origin)
+
+    def writer(self, mark: str) -> Writer:
+        backend = self.settings.backend
+        writer: Writer = getattr(import_module(f"{__package__}.{backend}_writer"), _WRITERS[backend])(self, mark)
+        return writer
+
+    def below(self, settings: Origin, folder: str) -> Self:
+        source = copy(self)
+        source._parent = self
+        source._use(settings)
+        return source
 
     def pages(self) -> Generator[Sequence[Entry]]:
+        return self.listing("")
+
+    def listing(self, start: str, limit: int = 0, delimiter: str = "") -> Generator[Sequence[Entry]]:
+        """Yield the objects whose keys begin with `start`, in full pages unless `limit` is given."""
+        page = partial(self._page_of_keys, start, limit or PAGE_ENTRIES_MAX, delimiter)
         cursor = ""
         seen: set[int] = set()
         while hash(cursor) not in seen and len(seen) < SCAN_PAGES_MAX:
             seen.add(hash(cursor))
             run = partial(self._calls.run, attempts_max=LATER_PAGE_ATTEMPTS_MAX if cursor else ATTEMPTS_MAX)
-            entries, cursor = self._threads.offload(run, "list", self._page_of_keys, cursor)
+            entries, cursor = self.threads.offload(run, "list", page, cursor)
             yield entries
             if not cursor:
                 return
         raise OriginUnavailable(f"the listing of the origin {self.settings.name} does not end")
 
     def describe(self, key: str) -> Description | None:
-        return self._threads.offload(lambda: self._calls.run("head", self._describe_key, key))
+        return self.threads.offload(lambda: self._calls.run("head", self._describe_key, key))
 
     def sizes_of(self, keys: Sequence[str]) -> Mapping[str, int]:
         sizes: dict[str, int] = {}
@@ -102,7 +129,7 @@ class RemoteSource(Source):
             pages = runtime.gather([partial(self._page_around, each) for each in groups], SIZES_AT_ONCE)
             asked, groups = groups, []
             for group, page in zip(asked, pages, strict=True):
-                listed = {each.key.removeprefix(self._prefix): each.size_bytes for each in page.entries}
+                listed = {each.key.removeprefix(self.prefix): each.size_bytes for each in page.entries}
                 sizes |= {key: listed[key] for key in group if key in listed}
                 rest = [key for key in group if key not in listed]
                 if not (rest and page.cursor) or len(group) == 1:
@@ -114,11 +141,24 @@ class RemoteSource(Source):
         return sizes
 
     def read(self, key: str, token: str, start: int, length: int) -> OpenBody:
-        return OpenBody(self._threads.offload(self._body, self._prefix + key, token, start, length), self._threads)
+        return OpenBody(self.threads.offload(self._body, self.prefix + key, token, start, length), self.threads)
+
+    def trouble(self, error: Exception) -> Trouble | None:
+        if isinstance(error, ObjectChanged | Unreadable | OriginUnavailable):
+            return None
+        if isinstance(error, ImportError):
+            return Trouble(Kind.REFUSED, extras.needs("it", self.settings.backend))
+        if isinstance(error, ConfigError):
+            return Trouble(Kind.REFUSED, str(error))
+        if isinstance(error, ValueError | KeyError):
+            # The message of a library's subclass may quote a signed URL.
+            detail = str(error) if type(error) in (ValueError, KeyError) else describe(error)
+            return Trouble(Kind.WRONG, "unexpected response", detail)
+        return self._classify(error)
 
     @abstractmethod
-    def _list(self, prefix: str, cursor: str, limit: int, after: str = "") -> Page:
-        """List names with a prefix. A service that can do so skips the names before `after`."""
+    def _list(self, prefix: str, cursor: str, limit: int, after: str = "", delimiter: str = "") -> Page:
+        """List names with a prefix, and folders. A service that can do so skips the names before `after`."""
 
     @abstractmethod
     def _head(self, name: str) -> Description:
@@ -132,19 +172,24 @@ class RemoteSource(Source):
     def _classify(self, error: Exception) -> Trouble | None:
         """Classify an error of the service or its client, and return None for any other."""
 
-    def _page_of_keys(self, cursor: str) -> Page:
-        entries, cursor = self._list(self._prefix, cursor, PAGE_ENTRIES_MAX)
-        if not all(each.key.startswith(self._prefix) for each in entries):
+    def _use(self, origin: Origin) -> None:
+        self.settings = origin
+        self.prefix: str = getattr(origin, origin.backend).prefix
+        self._calls = OriginCalls(origin.name, self.trouble)
+
+    def _page_of_keys(self, start: str, limit: int, delimiter: str, cursor: str) -> Page:
+        entries, cursor = self._list(self.prefix + start, cursor, limit, "", delimiter)
+        if not all(each.key.startswith(self.prefix + start) for each in entries):
             raise ValueError("it lists objects outside the prefix")
-        cut = (each._replace(key=each.key.removeprefix(self._prefix)) for each in entries)
+        cut = (each._replace(key=each.key.removeprefix(self.prefix)) for each in entries)
         return Page([each for each in cut if each.key or each.size_bytes], cursor)
 
     def _page_around(self, keys: Sequence[str]) -> Page:
         """List the names that begin as all `keys` do, from just before the first."""
         # MinIO rejects a name whose last segment is "." or "..".
-        prefix, after = (self._prefix + each.rstrip(".") for each in (_common_start(keys), keys[0][:-1]))
+        prefix, after = (self.prefix + each.rstrip(".") for each in (_common_start(keys), keys[0][:-1]))
         request = prefix, "", len(keys) + SIZES_SPARE_ENTRIES, after if len(after) > len(prefix) else ""
-        return self._threads.offload(lambda: self._calls.run("list", self._list, *request))
+        return self.threads.offload(lambda: self._calls.run("list", self._list, *request))
 
     def _add_size(self, sizes: dict[str, int], key: str) -> None:
         with suppress(Unreadable):
@@ -154,9 +199,9 @@ class RemoteSource(Source):
     def _describe_key(self, key: str) -> Description | None:
         for _ in range(2):  # it may have been written between the refusal and the listing
             try:
-                found = self._head(self._prefix + key)
+                found = self._head(self.prefix + key)
             except (NotFound, Forbidden) as error:
-                if not self._is_listed_despite(self._prefix + key, error):
+                if not self._is_listed_despite(self.prefix + key, error):
                     return None
             else:
                 if found.entry.obstacle:
@@ -201,19 +246,6 @@ class RemoteSource(Source):
             f"{problem}. To serve the objects without tags, set `tags: false` in storage.origins.{self.settings.name}"
         )
 
-    def _trouble(self, error: Exception) -> Trouble | None:
-        if isinstance(error, ObjectChanged | Unreadable | OriginUnavailable):
-            return None
-        if isinstance(error, ImportError):
-            return Trouble(Kind.REFUSED, extras.needs("it", self.settings.backend))
-        if isinstance(error, ConfigError):
-            return Trouble(Kind.REFUSED, str(error))
-        if isinstance(error, ValueError | KeyError):
-            # The message of a library's subclass may quote a signed URL.
-            detail = str(error) if type(error) in (ValueError, KeyError) else describe(error)
-            return Trouble(Kind.WRONG, "unexpected response", detail)
-        return self._classify(error)
-
 
 def _common_start(keys: Sequence[str]) -> str:
     return commonprefix(keys)  # noqa: RUF071 - keys are compared by character, not as paths
@@ -225,8 +257,12 @@ def _by_next_character(keys: Sequence[str]) -> list[Sequence[str]]:
     return [list(same) for _, same in groupby(keys, lambda key: key[:length])]
 
 
-class _OriginCalls(Calls):
+class OriginCalls(Calls):
+    def __init__(self, name: str, classify: Callable[[Exception], Trouble | None], done: str = "read") -> None:
+        super().__init__(name, classify, sleep=runtime.sleep)
+        self._done = done
+
     def refuse(self, op: str, trouble: Trouble, attempts: int) -> NoReturn:
         name = self._backend
         reason = re.sub(r"\bstorage\.(?=aws|gcp|azure)", f"storage.origins.{name}.", str(trouble))
-        raise OriginUnavailable(f"the origin {name} cannot be read: {reason}") from None
+        raise OriginUnavailable(f"the origin {name} cannot be {self._done}: {reason}") from None

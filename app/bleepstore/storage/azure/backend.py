@@ -163,11 +163,8 @@ class AzureUpstream(Upstream):
         """
         sent = {"x-ms-version": self._container.api_version, **(headers or {})}
         if content is not None:
-            sent |= {
-                "Content-Length": str(len(content)),
-                "Content-Type": "application/octet-stream",
-                "Content-MD5": md5,
-            }
+            sent |= {"Content-Length": str(len(content)), "Content-MD5": md5}
+            sent.setdefault("Content-Type", "application/octet-stream")
         body: Any = BodyChunks((content,)) if content else None  # the library's type hints do not allow this iterable
         query_string = "&".join(part for part in (query, self._signature) if part)
         url = f"{self._url}/{quote(name, safe='/~')}" if name else self._url
@@ -189,13 +186,11 @@ class BlockUpload(Upload):
     def __init__(self, upstream: AzureUpstream, name: str) -> None:
         self._upstream = upstream
         self._name = name
+        self._blocks = Blocks(upstream, name)
         self._parts = 0
 
     def put_part(self, number: int, content: memoryview, is_last: bool) -> None:
-        block = quote(_block_id(number))
-        self._upstream.send(
-            "PUT", self._name, f"comp=block&blockid={block}", None, content, checksum_of("MD5", content)
-        )
+        self._blocks.put(number, content)
         self._parts = max(self._parts, number)
 
     def complete(self, size_bytes: int) -> None:
@@ -218,16 +213,8 @@ class BlockUpload(Upload):
 
         Raises: HttpResponseError.
         """
-        blocks = "".join(f"<Latest>{_block_id(number)}</Latest>" for number in range(1, parts + 1))
-        content = memoryview(f'<?xml version="1.0" encoding="utf-8"?><BlockList>{blocks}</BlockList>'.encode())
-        md5 = checksum_of("MD5", content)
-        # Without `timeout` the service may give up after 30 s. Source: "Setting timeouts for Blob service operations".
-        query = f"comp=blocklist&timeout={LIST_MAX_S}"
-        silence_max_s = JOIN_TIMEOUT_S if parts else None
         try:
-            self._upstream.send(
-                "PUT", self._name, query, {"If-None-Match": "*"}, content, md5, silence_max_s=silence_max_s
-            )
+            self._blocks.commit(parts, {"If-None-Match": "*"})
         except HttpResponseError as error:
             if errors.code_of(error) not in errors.ALREADY_STORED:
                 raise
@@ -235,9 +222,31 @@ class BlockUpload(Upload):
         return True
 
 
-def _block_id(number: int) -> str:
-    """Return a block's id. Azure requires base64 ids of equal length within a blob."""
-    return base64.b64encode(b"%08d" % number).decode()
+class Blocks:
+    """The blocks of one blob, numbered from 1. Their ids begin with `id_prefix`."""
+
+    def __init__(self, upstream: AzureUpstream, name: str, id_prefix: bytes = b"") -> None:
+        self._upstream = upstream
+        self._name = name
+        self._id_prefix = id_prefix
+
+    def put(self, number: int, content: memoryview) -> None:
+        query = f"comp=block&blockid={quote(self._id(number), safe='')}"
+        self._upstream.send("PUT", self._name, query, None, content, checksum_of("MD5", content))
+
+    def commit(self, count: int, headers: dict[str, str]) -> Any:
+        """Join the blocks up to the number `count` into the blob, and return the response."""
+        blocks = "".join(f"<Latest>{self._id(number)}</Latest>" for number in range(1, count + 1))
+        content = memoryview(f'<?xml version="1.0" encoding="utf-8"?><BlockList>{blocks}</BlockList>'.encode())
+        md5 = checksum_of("MD5", content)
+        # Without `timeout` the service may give up after 30 s. Source: "Setting timeouts for Blob service operations".
+        query = f"comp=blocklist&timeout={LIST_MAX_S}"
+        silence_max_s = JOIN_TIMEOUT_S if count else None
+        return self._upstream.send("PUT", self._name, query, headers, content, md5, silence_max_s=silence_max_s)
+
+    def _id(self, number: int) -> str:
+        """Azure requires base64 ids of equal length within a blob."""
+        return base64.b64encode(self._id_prefix + b"%08d" % number).decode()
 
 
 def _check(settings: Azure) -> None:

@@ -18,8 +18,6 @@ Source: "Cloud Storage JSON API" and "Resumable uploads", Google Cloud documenta
 
 from __future__ import annotations
 
-import json
-import secrets
 from datetime import datetime
 from typing import Self
 from urllib.parse import quote, urlencode
@@ -33,9 +31,18 @@ from bleepstore.domain.digests import checksum_of
 from bleepstore.storage.gcp import errors
 from bleepstore.storage.gcp.sdk import PreconditionFailed
 from bleepstore.storage.gcp.session import GcpSession
-from bleepstore.storage.gcp.upload import UNEXPECTED, ResumableUpload, Stored, require_same, require_success, stored
+from bleepstore.storage.gcp.upload import (
+    UNEXPECTED,
+    ResumableUpload,
+    Stored,
+    begin_upload,
+    require_same,
+    require_success,
+    stored,
+    upload_whole,
+)
 from bleepstore.storage.remote.backend import GARBAGE_GRACE_S, RemoteStorage
-from bleepstore.storage.remote.http_pool import BodyChunks, ResponseDownload
+from bleepstore.storage.remote.http_pool import ResponseDownload
 from bleepstore.storage.remote.part_memory import PART_BYTES
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Download, Entry, Page, Upload, Upstream
@@ -92,33 +99,13 @@ class GcpUpstream(Upstream):
 
     def _put(self, name: str, content: memoryview, **conditions: str) -> None:
         """Upload an object in one request. Raises: GoogleAPICallError, UpstreamError."""
-        wanted = Stored(len(content), checksum_of("CRC32C", content))
-        boundary = secrets.token_hex(16)
-        resource = json.dumps({"name": name, "contentType": BYTES, "crc32c": wanted.crc32c})
-        head = (
-            f"--{boundary}\r\nContent-Type: application/json\r\n\r\n{resource}\r\n"
-            f"--{boundary}\r\nContent-Type: {BYTES}\r\n\r\n"
-        )
-        response = self.session.send(
-            "POST",
-            self._url("upload/", uploadType="multipart", fields="size,crc32c", **conditions),
-            {"Content-Type": f"multipart/related; boundary={boundary}"},
-            BodyChunks((head.encode(), content, f"\r\n--{boundary}--".encode())),
-        )
-        self._require_bucket_in(response)
-        require_same(stored(response), wanted)
+        url = self._url("upload/", uploadType="multipart", fields="size,crc32c", **conditions)
+        upload_whole(self.session, url, {"name": name, "contentType": BYTES}, content, self._require_bucket_in)
 
     def begin(self, name: str) -> Upload:
         url = self._url("upload/", uploadType="resumable", ifGenerationMatch="0", fields="size,crc32c")
-        resource = json.dumps({"name": name, "contentType": BYTES}).encode()
-        response = self.session.send(
-            "POST", url, {"Content-Type": "application/json", "X-Upload-Content-Type": BYTES}, resource
-        )
-        self._require_bucket_in(response)
-        session_url = response.headers.get("Location")
-        if session_url is None:
-            raise UpstreamError(UNEXPECTED)
-        return ResumableUpload(self.session, self.session.reachable(session_url), lambda: self._find(name))
+        session_url = begin_upload(self.session, url, {"name": name, "contentType": BYTES}, self._require_bucket_in)
+        return ResumableUpload(self.session, session_url, lambda: self._find(name))
 
     # -- reading -------------------------------------------------------------------------------------------------
 

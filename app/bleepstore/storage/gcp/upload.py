@@ -1,6 +1,6 @@
-"""One resumable upload to Google Cloud Storage.
+"""Uploads an object to Google Cloud Storage, in one request or as a resumable upload.
 
-Google assigns each upload a session URL. These are the requests to that URL, with their responses:
+Google assigns each resumable upload a session URL. These are the requests to that URL, with their responses:
 
     PUT   Content-Range: bytes 0-8388607/*                  308, Range: bytes=0-8388607
     PUT   Content-Range: bytes 8388608-16777215/*           308, Range: bytes=0-16777215
@@ -15,15 +15,18 @@ Source: "Resumable uploads", Google Cloud documentation.
 
 from __future__ import annotations
 
+import json
 import re
-from collections.abc import Callable
-from typing import NamedTuple
+import secrets
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
 
 import requests
 
-from bleepstore.domain.digests import Digests
+from bleepstore.domain.digests import Digests, checksum_of
 from bleepstore.storage.gcp.sdk import GoogleAPICallError, PreconditionFailed, from_http_response
 from bleepstore.storage.gcp.session import GcpSession
+from bleepstore.storage.remote.http_pool import BodyChunks
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Upload
 
@@ -36,6 +39,8 @@ _DIFFERS = Trouble(Kind.WRONG, "StoredBytesDiffer")
 _GOES_BACK = Trouble(Kind.WRONG, "UploadGoesBack")
 _UNFINISHED = Trouble(Kind.WRONG, "UploadUnfinished")
 _LOST = Trouble(Kind.AWAY, "UploadLost")
+
+Check = Callable[[requests.Response], object]  # sees a response first, and may raise
 
 
 class Stored(NamedTuple):
@@ -66,10 +71,46 @@ def require_same(found: Stored | None, wanted: Stored) -> None:
         raise UpstreamError(_DIFFERS)
 
 
+def upload_whole(
+    session: GcpSession, url: str, resource: Mapping[str, Any], content: memoryview, check: Check
+) -> requests.Response:
+    """Upload an object in one request, and verify it. `resource` has its name, its type and any other metadata."""
+    wanted = Stored(len(content), checksum_of("CRC32C", content))
+    boundary = secrets.token_hex(16)
+    described = json.dumps({**resource, "crc32c": wanted.crc32c})
+    head = (
+        f"--{boundary}\r\nContent-Type: application/json\r\n\r\n{described}\r\n"
+        f"--{boundary}\r\nContent-Type: {resource['contentType']}\r\n\r\n"
+    )
+    body = BodyChunks((head.encode(), content, f"\r\n--{boundary}--".encode()))
+    response = session.send("POST", url, {"Content-Type": f"multipart/related; boundary={boundary}"}, body)
+    check(response)
+    require_same(stored(response), wanted)
+    return response
+
+
+def begin_upload(session: GcpSession, url: str, resource: Mapping[str, Any], check: Check) -> str:
+    """Begin a resumable upload, and return its session URL."""
+    headers = {"Content-Type": "application/json", "X-Upload-Content-Type": resource["contentType"]}
+    response = session.send("POST", url, headers, json.dumps(resource).encode())
+    check(response)
+    session_url = response.headers.get("Location")
+    if session_url is None:
+        raise UpstreamError(UNEXPECTED)
+    return session.reachable(session_url)
+
+
 class ResumableUpload(Upload):
     """Sends a blob's parts in order through one upload session. Only one thread at a time may use it."""
 
-    def __init__(self, session: GcpSession, session_url: str, find_object: Callable[[], Stored | None]) -> None:
+    def __init__(
+        self,
+        session: GcpSession,
+        session_url: str,
+        find_object: Callable[[], Stored | None],
+        check: Check = lambda _: None,
+    ) -> None:
+        self._check = check
         self._session = session
         self._find_object = find_object
         self._session_url = session_url
@@ -128,6 +169,7 @@ class ResumableUpload(Upload):
 
         Raises: GoogleAPICallError, UpstreamError.
         """
+        self._check(response)
         if response.status_code == _RESUME:
             received = _RANGE.fullmatch(response.headers.get("Range", ""))
             return int(received[1]) + 1 if received else 0
