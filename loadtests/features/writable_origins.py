@@ -36,7 +36,7 @@ CHECKED = 20  # files of each round whose bytes are compared
 class Case(NamedTuple):
     name: str
     size_bytes: int
-    count: int  # objects in a round
+    objects: int  # in a round
     rate_at_least: float | None = None  # of a PUT, relative to versitygw
     cpu_at_most: float | None = None  # of a PUT, relative to rclone
 
@@ -82,7 +82,7 @@ def _round(contender: Contender, case: Case) -> dict[str, measure.Result]:
     """Write new keys into a new folder, compare some files, and then read and delete every key."""
     name, server, files = contender
     folder, body = secrets.token_hex(4), os.urandom(case.size_bytes)
-    keys = [f"{folder}/{secrets.token_hex(8)}" for _ in range(case.count)]
+    keys = [f"{folder}/{secrets.token_hex(8)}" for _ in range(case.objects)]
     found = {}
     for method in ("PUT", "GET", "DELETE"):
         sent = body if method == "PUT" else b""

@@ -47,7 +47,7 @@ OF_STORES: Final = (
     ),
     Row("tiering.feature:Tiering", lambda config: config.storage.backend == "tiered"),
     Row("origins.feature:OriginsFeature", lambda config: config.storage.origins, tasks.ORIGINS, OriginAccess),
-    Row("origins.feature:WritableGateway", lambda config: config.storage.gateway and config.storage.gateway.writable),
+    Row("origins.feature:GatewayFeature", lambda config: config.storage.gateway),
 )
 OF_SERVERS: Final = (
     Row("core.housekeeping:Housekeeping", lambda _: True),

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Protocol, Self
+from typing import Protocol, Self
 
 from bleepstore.config.model import Config
 from bleepstore.core.store import Store
+from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import (
     BlobRef,
     Body,
@@ -19,18 +20,14 @@ from bleepstore.domain.types import (
     NewVersion,
     Page,
     Published,
+    Removal,
     Removed,
     Version,
     VersionChange,
     VersionQuery,
 )
+from bleepstore.storage.base import BlobSink
 from bleepstore.util.frozen import frozen_dataclass
-
-if TYPE_CHECKING:
-    from bleepstore.core.objects.ingest import ReceivedBody
-    from bleepstore.core.objects.write import DeleteTarget, NewObject, Stored
-    from bleepstore.domain.errors import S3Error
-    from bleepstore.storage.base import BlobSink
 
 
 @frozen_dataclass
@@ -115,22 +112,19 @@ class OriginAccess(Protocol):
 class WriteThrough(Protocol):
     """Changes the objects of one bucket with a writable origin: first there, and then in the rows (I19).
 
-    After ServiceUnavailable, the origin may have the change.
+    The methods do what those of `MetadataStore` do. After ServiceUnavailable, the origin may have the change.
     """
 
-    def admit(self, new: NewObject) -> None:
-        """Raise the error with which `put` would refuse an object, whatever its bytes."""
+    def admit(self, key: str, owner_id: str, writer: str | None) -> None:
+        """Raise the error with which `publish` would refuse an object, whatever its bytes."""
 
-    def put(self, new: NewObject, receive: Callable[[BlobSink], ReceivedBody], condition: Condition | None) -> Stored:
-        """Write an object whose bytes `receive` stores in the given sink, or returns inline."""
+    def receiving(self, key: str) -> AbstractContextManager[BlobSink]:
+        """Yield where the body of an admitted object goes. Publish it inside the `with` block."""
 
-    def complete(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
-        """Write the parts of `new.completes` as one object, and then abort that upload.
+    def publish(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
+        """Copy the content to the origin, and abort the upload that it completes. The caller discards its blob."""
 
-        Raises: NoSuchUpload; ConditionalRequestConflict if its parts have changed.
-        """
-
-    def delete(self, targets: Sequence[DeleteTarget]) -> Sequence[Removed | S3Error]: ...
+    def remove_all(self, removals: Sequence[tuple[Removal, Condition | None, str]]) -> Sequence[Removed | S3Error]: ...
 
     def update(self, version: Version, change: VersionChange, op_id: str) -> None:
         """Do what `MetadataStore.update_version` does."""

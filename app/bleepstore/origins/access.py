@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Final, cast
+from typing import Final, cast
 
 from bleepstore import runtime
 from bleepstore.config import Config
@@ -33,10 +33,6 @@ from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, So
 from bleepstore.origins.sources.factory import source_for
 from bleepstore.origins.writes import OriginWrites
 
-if TYPE_CHECKING:
-    from bleepstore.origins.gateway import Gateway
-
-OUTAGE_LOGGED_EVERY_S: Final = 10.0
 UPDATES_AT_ONCE: Final = 16
 FOLDERS_MAX: Final = 10_000  # to cache; deleted buckets leave theirs behind
 
@@ -50,12 +46,10 @@ class Origins:
         self.scratch_dir = config.data_dir
         self.is_cluster = config.is_cluster
         self.locks = KeyLocks(config)
-        self.gateway: Gateway | None = None
         self._config = config
         self._folders: dict[str, Origin] = {}
         self._sources: dict[str, Source] = {}
         self._copies = ReadCopies()
-        self._quiet_until_s: dict[str, float] = {}
 
     def settings_of(self, name: str) -> Origin | None:
         """Return the settings of a configured origin, or of a gateway's folder, whose name is GATEWAY/FOLDER."""
@@ -70,10 +64,11 @@ class Origins:
             self._sources = {each: source for each, source in self._sources.items() if each in self.configured}
         return self._folders.setdefault(name, folder_of(root, folder))
 
-    def gateway_of(self, name: str) -> Gateway | None:
-        """Return the writable gateway of which an origin is a folder."""
-        is_folder = name not in self.configured and self.settings_of(name)
-        return self.gateway if is_folder and self.gateway and self.gateway.settings.writable else None
+    def root_of(self, store: Store, name: str) -> Source | None:
+        """Return the root of the writable gateway of which an origin is a folder."""
+        gateway, _, folder = name.partition("/")
+        settings = self.settings_of(name)
+        return self.source(store, gateway) if folder and settings and settings.writable else None
 
     def source(self, store: Store, name: str) -> Source:
         """Return the cached reader of an origin. Raises: OriginUnavailable."""
@@ -100,7 +95,7 @@ class Origins:
 
     def open(self, store: Store, version: Version, ref: BlobRef, start: int, length: int, is_copy: bool) -> Body:
         name, token = origin_and_token(ref)
-        with self.logging_outage(store, name):
+        with status.logging_outage(store, name):
             body = self._open(store, self.source(store, name), version, token, start, length, is_copy)
         if not is_copy:
             self._copies.offer(store, ref, version)
@@ -112,7 +107,7 @@ class Origins:
     def require_unchanged(self, store: Store, bucket: Bucket, version: Version) -> None:
         attachment = attachment_of(bucket)
         assert attachment is not None
-        with self.logging_outage(store, attachment.origin), suppress(Unreadable):  # a GET reports this error
+        with status.logging_outage(store, attachment.origin), suppress(Unreadable):  # a GET reports this error
             if has_changed(self.source(store, attachment.origin), version):
                 error = ObjectChanged()
                 self._on_failure(store, version, error)
@@ -143,7 +138,7 @@ class Origins:
         settings = self.settings_of(attachment.origin) if attachment and attachment.is_scanned else None
         if settings is None or not settings.writable or self._is_command:
             return None
-        return OriginWrites(store, self, bucket, self.source(store, settings.name))
+        return OriginWrites(store, bucket, self.source(store, settings.name), self.locks)
 
     def _update_sizes(self, store: Store, bucket: Bucket, query: Query, listed: Sequence[Listed]) -> bool:
         """Index again the listed objects whose size has changed, and return whether there were any.
@@ -169,16 +164,6 @@ class Origins:
                 resized = [each.key for each in listed if sizes and sizes.get(each.key) not in (None, each.size_bytes)]
         runtime.gather([partial(update, each) for each in resized], UPDATES_AT_ONCE)
         return bool(resized)
-
-    @contextmanager
-    def logging_outage(self, store: Store, name: str) -> Iterator[None]:
-        try:
-            yield
-        except OriginUnavailable as error:
-            if store.monotonic() >= self._quiet_until_s.get(name, 0.0):
-                self._quiet_until_s[name] = store.monotonic() + OUTAGE_LOGGED_EVERY_S
-                status.log.warning("origin.unavailable", extra={"origin": name, "reason": error.reason})
-            raise
 
     def _open(
         self, store: Store, source: Source, version: Version, token: str, start: int, length: int, is_copy: bool

@@ -18,6 +18,7 @@ from bleepstore.domain.types import NULL_VERSION, Guard, ListQuery, Removal, Ver
 from bleepstore.origins import fill, marks
 from bleepstore.origins.access import has_changed, origins_of
 from bleepstore.origins.evidence import LateWrites, digest_of_tags, require_copies
+from bleepstore.origins.gateway_root import require_root
 from bleepstore.origins.rounds import OriginRound
 from bleepstore.origins.rows import Rows, is_copy
 from bleepstore.origins.scan import Scan
@@ -130,9 +131,9 @@ ACTIONS: Final = {Action.SCAN: scan, Action.TAKE_OVER: take_over, Action.DETACH:
 
 def _scan(round_: OriginRound, request: Request) -> None:
     origins, source = origins_of(round_.store), _source(round_)
-    if gateway := origins.gateway_of(round_.attachment.origin):
-        gateway.require_root(round_.store)
-    if gateway and writes_of(round_.bucket).is_marked:  # its mark tells where the folder has moved with the root
+    if root := origins.root_of(round_.store, round_.attachment.origin):
+        require_root(round_.store, root)
+    if root and writes_of(round_.bucket).is_marked:  # its mark tells where the folder has moved with the root
         is_in_place = marks.before_scan(round_, source, request)
         _check_location(round_, request._replace(accepts_location=True))
     else:

@@ -25,6 +25,7 @@ from bleepstore.metadata import properties
 from bleepstore.metadata.base import attempts_at
 from bleepstore.origins import fill, status
 from bleepstore.origins.access import origins_of
+from bleepstore.origins.gateway_root import require_root
 from bleepstore.origins.status import Action, Request, Status
 
 WHY_READ_ONLY: Final = "it follows an origin. An administrator can take it over"
@@ -113,12 +114,12 @@ def require_attachment(bucket: Bucket) -> Attachment:
 def _require_gone(store: Store, bucket: Bucket, settings: Origin, action: Action) -> None:
     """Refuse to leave a writable origin, except to discard the bucket of a gateway's folder that has vanished."""
     origins = origins_of(store)
-    if action is not Action.DISCARD or (gateway := origins.gateway_of(settings.name)) is None:
+    if action is not Action.DISCARD or (root := origins.root_of(store, settings.name)) is None:
         raise InvalidBucketState(
             f"The bucket's origin is writable. Restart with `writable: false` before the {action}."
         )
     source = origins.source(store, settings.name)
-    if gateway.require_root(store).is_taken(bucket.name) and source.writer(writes_of(bucket).mark).is_marked():
+    if require_root(store, root).is_taken(bucket.name) and source.writer(writes_of(bucket).mark).is_marked():
         raise InvalidBucketState(
             "The bucket's folder is still there. Move it out of the gateway, or empty and delete it."
         )

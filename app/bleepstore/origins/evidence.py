@@ -20,7 +20,8 @@ from bleepstore.origins.exclusions import exclusions
 from bleepstore.origins.rounds import OriginRound
 from bleepstore.origins.rows import has_content, is_ahead, is_key
 from bleepstore.origins.scan import REQUESTS_AT_ONCE, including
-from bleepstore.origins.sources.base import Entry, OriginUnavailable, Source, Unreadable
+from bleepstore.origins.sources.base import OriginUnavailable, Source, Unreadable
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.status import Problem, log_skipped
 
 RETAGGED_MAX: Final = 10_000  # at most this many keys with changed tags are logged

@@ -9,7 +9,8 @@ from itertools import islice
 from typing import Final
 
 from bleepstore.core.objects.read import Chunks
-from bleepstore.origins.sources.base import Entry, ObjectChanged, Source, Unreadable
+from bleepstore.origins.sources.base import ObjectChanged, Source, Unreadable
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.sources.writing import OWN_FOLDER
 from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, parsed_bytes, sized_cache
 

@@ -11,17 +11,14 @@ from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.core.tasks import ORIGINS
 from bleepstore.origins import startup, task
-from bleepstore.origins.access import Origins, origins_of
+from bleepstore.origins.access import Origins
 from bleepstore.origins.gateway import Gateway
 from bleepstore.origins.metrics import origin_gauges
 
 
 class OriginsFeature(Feature):
     def build(self, parts: Parts) -> None:
-        origins = Origins(self.config, is_command=parts.is_command)
-        if (root := self.config.storage.gateway) and not parts.is_command:
-            origins.gateway = Gateway(self.config, root)
-        parts.features.provide(origins, OriginAccess)
+        parts.features.provide(Origins(self.config, is_command=parts.is_command), OriginAccess)
 
     def check(self, start: Start) -> None:
         for text in startup.check(self.config, start.store) if start.is_whole else ():
@@ -29,8 +26,6 @@ class OriginsFeature(Feature):
 
     def create_buckets(self, store: Store) -> None:
         startup.attach_missing(self.config, store, store.identities().root.id)
-        if (gateway := origins_of(store).gateway) and not self.config.is_cluster:
-            gateway.look(store, store.identities().root.id)
 
     def gauges(self, store: Store) -> Gauges:
         return {"origins": partial(origin_gauges, store)}
@@ -40,15 +35,21 @@ class OriginsFeature(Feature):
         if self.config.is_cluster:
             attach = partial(startup.attach_in_cluster, self.config, store, store.identities().root.id)
             worker.run("attach_origins", Effect.NONE, attach)
-        if gateway := origins_of(store).gateway:
-            worker.run("gateway", Effect.CHANGE, partial(gateway.run_forever, store, store.identities().root.id))
         worker.run(ORIGINS, Effect.CHANGE, Runner(store, task.KIND).run_forever)
 
 
-class WritableGateway(Feature):
-    """Makes CreateBucket and DeleteBucket change the folders of a gateway."""
-
+class GatewayFeature(Feature):
     def build(self, parts: Parts) -> None:
-        origins = parts.features[OriginAccess]
-        if isinstance(origins, Origins) and origins.gateway:
-            parts.features.provide(origins.gateway, GatewayRoot)
+        if not parts.is_command:
+            gateway = Gateway(self.config)
+            parts.features.provide(gateway, *([GatewayRoot] if gateway.settings.writable else []))
+
+    def create_buckets(self, store: Store) -> None:
+        if (gateway := store.features.get(Gateway)) and not self.config.is_cluster:
+            gateway.look(store, store.identities().root.id)
+
+    def start(self, worker: Worker) -> None:
+        store = worker.store
+        worker.run(
+            "gateway", Effect.CHANGE, partial(store.features[Gateway].run_forever, store, store.identities().root.id)
+        )

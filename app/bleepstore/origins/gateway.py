@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final
 
 from bleepstore import runtime
 from bleepstore.config import Config
-from bleepstore.config.values.origins import ORIGINS_MAX, Origin
+from bleepstore.config.values.origins import ORIGINS_MAX
 from bleepstore.core import iterate, tasks
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket, delete_bucket
 from bleepstore.core.buckets.policy import canned
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import ORIGIN, ORIGIN_WRITES, READ_ONLY
-from bleepstore.domain.config.origins import Attachment, Conditions, State, Writes, attachment_of, writes_of
+from bleepstore.domain.config.origins import Attachment, State, Writes, attachment_of, writes_of
 from bleepstore.domain.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
@@ -29,14 +29,14 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.names import broken_bucket_rule, new_op_id
 from bleepstore.domain.types import Bucket, ListQuery, NewBucket
-from bleepstore.metadata import properties
 from bleepstore.metadata.base import OutcomeUnknown, attempts_at
 from bleepstore.origins import commands, marks, status
 from bleepstore.origins.access import origins_of
 from bleepstore.origins.commands import find_bucket
 from bleepstore.origins.exclusions import exclusions
-from bleepstore.origins.sources.base import Entry, OriginUnavailable
-from bleepstore.origins.sources.writing import OWN_FOLDER, Writer
+from bleepstore.origins.gateway_root import STATE, require_root
+from bleepstore.origins.sources.entry import Entry
+from bleepstore.origins.sources.writing import Writer
 from bleepstore.origins.status import EXAMPLES_MAX, Problem, log
 
 DIRECTORY_LOOK_EVERY_S: Final = 10.0
@@ -48,25 +48,12 @@ WHY_READ_ONLY: Final = "only requests of S3 clients are written through to its o
 _ROOT: Final = Bucket(0, "", "", "", 0)  # the locks of its keys are those of the folders
 
 
-class RootState(NamedTuple):
-    """What the store knows about the gateway's root."""
-
-    mark: str = ""  # stored before the root gets it
-    location: str = ""  # where it was marked
-    conditions: Conditions = Conditions()
-    error: str = ""
-    skipped: int = 0  # folders that are no buckets
-    skipped_examples: tuple[Problem, ...] = ()
-
-
-STATE: Final = properties.GATEWAY.as_record(RootState())
-
-
 class Gateway:
     """Implements `core.hooks.GatewayRoot`. A gateway that is not writable only finds folders, and has no marks."""
 
-    def __init__(self, config: Config, settings: Origin) -> None:
-        self.settings = settings
+    def __init__(self, config: Config) -> None:
+        assert config.storage.gateway is not None
+        self.settings = config.storage.gateway
         self._config = config
         self._has_defaults = False
 
@@ -77,7 +64,7 @@ class Gateway:
     def create(self, store: Store, new: NewBucket, op_id: str) -> None:
         name = new.name
         with (
-            origins_of(store).logging_outage(store, self.settings.name),
+            status.logging_outage(store, self.settings.name),
             origins_of(store).locks.locked(store, _ROOT, name),
         ):
             if find_bucket(store, name) is not None:
@@ -112,7 +99,7 @@ class Gateway:
     def delete(self, store: Store, bucket: Bucket) -> None:
         name = bucket.name
         with (
-            origins_of(store).logging_outage(store, self.settings.name),
+            status.logging_outage(store, self.settings.name),
             origins_of(store).locks.locked(store, _ROOT, name),
         ):
             root = self._root_for_change(store)
@@ -134,21 +121,6 @@ class Gateway:
                     root.create_folder(name)
                     folder.create_mark()
                 raise
-
-    def require_root(self, store: Store) -> Writer:
-        """Return the root's writer. Raises: OriginUnavailable if it has not been marked, or is away."""
-        known = STATE.read(store.metadata)
-        root = origins_of(store).source(store, self.settings.name).writer(known.mark)
-        if not known.location:
-            raise OriginUnavailable(known.error or "the gateway's root has not been marked yet", "not ready")
-        if not root.is_marked():
-            raise OriginUnavailable(
-                f"the gateway's root lacks its mark. Is it unmounted, or was it replaced? To serve what is there now, "
-                f"create {'the folder' if self.settings.path else 'the empty object'} {OWN_FOLDER}/{known.mark} in "
-                f"{origins_of(store).location(self.settings.name)}",
-                "away",
-            )
-        return root
 
     def run_forever(self, store: Store, owner_id: str) -> None:
         every_s = DIRECTORY_LOOK_EVERY_S if self.settings.path else SERVICE_LOOK_EVERY_S
@@ -194,16 +166,16 @@ class Gateway:
                 STATE.update(store.metadata, lambda old: old._replace(mark=old.mark or marks.new_mark())).mark
             )
             if known.location and self._served(store):
-                self.require_root(store)
+                require_root(store, source)
             root.create_mark()
             conditions = marks.probe(root, is_cluster=self._config.is_cluster)
             STATE.update(store.metadata, lambda old: old._replace(location=location, conditions=conditions))
-        return self.require_root(store)
+        return require_root(store, source)
 
     def _root_for_change(self, store: Store) -> Writer:
         store.mode.admit(marks.CHANGES_ORIGIN)
         marks.require_upgraded(store)
-        return self.require_root(store)
+        return require_root(store, origins_of(store).source(store, self.settings.name))
 
     def _attach_new(self, store: Store, root: Writer, owner_id: str) -> Iterator[Problem]:
         served, excluded = self._served(store), exclusions(self.settings.exclude)

@@ -12,7 +12,7 @@ import apsw
 
 from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.origins.sources.base import Entry
+from bleepstore.origins.sources.entry import Entry
 
 RUN_ROWS: Final = 20_000  # the rows of one sorted run, which fits in SQLite's cache; iteration merges the runs
 MERGED_ROWS: Final = 5_000  # the rows in memory during a merge, divided among the runs

@@ -13,7 +13,8 @@ from bleepstore.domain.config.origins import Attachment, State, new_reference, o
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import check_key
 from bleepstore.domain.types import NULL_VERSION, Bucket, Content, Guard, NewVersion, Removal, Tags, Version
-from bleepstore.origins.sources.base import Description, Entry, Source
+from bleepstore.origins.sources.base import Description, Source
+from bleepstore.origins.sources.entry import Entry
 
 # A time further ahead is replaced by the current time, or the key's next versions would inherit it.
 AHEAD_MAX_MS: Final = 3_600_000

@@ -26,7 +26,8 @@ from bleepstore.origins.exclusions import is_dot_file, is_export, may_be_export
 from bleepstore.origins.listing import SortedListing
 from bleepstore.origins.rounds import OriginRound
 from bleepstore.origins.rows import Rows, describe, has_content, is_ahead, is_copy, is_key
-from bleepstore.origins.sources.base import Description, Entry, Source, Unreadable
+from bleepstore.origins.sources.base import Description, Source, Unreadable
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.status import EXAMPLES_MAX, Depth, Problem, Request, ScanResult, log, log_skipped
 from bleepstore.origins.tallies import Excluded, Missing
 

@@ -23,7 +23,7 @@ from bleepstore.domain.config.origins import Attachment, Copy, attachment_of
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import Bucket
 from bleepstore.origins import commands, status
-from bleepstore.origins.gateway import STATE
+from bleepstore.origins.gateway_root import STATE
 from bleepstore.origins.sources.base import OriginUnavailable
 from bleepstore.origins.sources.factory import source_for
 from bleepstore.util import extras

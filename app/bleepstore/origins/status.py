@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import enum
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 from bleepstore.core.mode import Effect
@@ -18,8 +19,10 @@ from bleepstore.origins.sources.base import OriginUnavailable, Unreadable
 
 EXAMPLES_MAX: Final = 10  # problems of each kind in a status; the log has them all
 TEXT_MAX_CHARS: Final = 1_100
+OUTAGE_LOGGED_EVERY_S: Final = 10.0
 
 log: Final = logging.getLogger("bleepstore.origins")
+_quiet_until_s: dict[str, float] = {}
 
 
 class Action(enum.StrEnum):
@@ -112,6 +115,18 @@ def report_unreadable(store: Store, bucket: Bucket, key: str, error: S3Error) ->
 
     if not store.mode.refusal(Effect.CHANGE):
         change(store, bucket, edit)
+
+
+@contextmanager
+def logging_outage(store: Store, origin: str) -> Iterator[None]:
+    """Log why an origin is unavailable, which its clients are not told."""
+    try:
+        yield
+    except OriginUnavailable as error:
+        if store.monotonic() >= _quiet_until_s.get(origin, 0.0):
+            _quiet_until_s[origin] = store.monotonic() + OUTAGE_LOGGED_EVERY_S
+            log.warning("origin.unavailable", extra={"origin": origin, "reason": error.reason})
+        raise
 
 
 def log_skipped(bucket: Bucket, problem: Problem) -> None:

@@ -14,7 +14,7 @@ from bleepstore.domain.config.origins import Findings
 from bleepstore.domain.types import Bucket, Version
 from bleepstore.origins.exclusions import Exclusions, repository_names
 from bleepstore.origins.rows import is_copy, is_key
-from bleepstore.origins.sources.base import Entry
+from bleepstore.origins.sources.entry import Entry
 
 UNCONFIRMED_DELETIONS_MAX: Final = 10  # in a tiny origin, deleting most objects is ordinary
 SAMPLE_KEYS: Final = 10

@@ -9,16 +9,15 @@ Under the lock, never read another key of an origin through `core`: its refresh 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Sequence
-from contextlib import AbstractContextManager, closing, suppress
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from bleepstore import runtime
-from bleepstore.core.feed.describe import op_id, removal_op_id
-from bleepstore.core.objects import ingest, read
-from bleepstore.core.objects.write import DeleteTarget, NewObject, Stored
+from bleepstore.config.paths.description import origin_location
+from bleepstore.core.objects import read
 from bleepstore.core.store import Store
 from bleepstore.domain import quotas
 from bleepstore.domain.conditions import check_condition
@@ -53,14 +52,14 @@ from bleepstore.domain.types import (
 from bleepstore.metadata.base import attempts_at
 from bleepstore.origins import marks
 from bleepstore.origins.exclusions import exclusions, is_in_repository
+from bleepstore.origins.key_locks import KeyLocks
 from bleepstore.origins.refresh import refresh
 from bleepstore.origins.rows import content_of, describe, has_content, modified_ms_of
-from bleepstore.origins.sources.base import Entry, ObjectChanged, OriginUnavailable, Source, Unreadable
+from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Source, Unreadable
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.sources.writing import FolderInTheWay, Outgoing, Unwritable, Writer
+from bleepstore.origins.status import logging_outage
 from bleepstore.storage.base import BlobSink
-
-if TYPE_CHECKING:
-    from bleepstore.origins.access import Origins
 
 ATTEMPTS_MAX: Final = 16  # while other programs keep changing the key
 DELETES_AT_ONCE: Final = 16
@@ -79,63 +78,55 @@ class _Known(NamedTuple):
 class OriginWrites:
     """Implements `core.hooks.WriteThrough`, for one request."""
 
-    def __init__(self, store: Store, origins: Origins, bucket: Bucket, source: Source) -> None:
+    def __init__(self, store: Store, bucket: Bucket, source: Source, locks: KeyLocks) -> None:
         self._store = store
-        self._origins = origins
         self._bucket = bucket
         self._source = source
+        self._locks = locks
+        self._admitted: Writer | None = None
 
-    def admit(self, new: NewObject) -> None:
-        self._admit(new)
+    def admit(self, key: str, owner_id: str, writer: str | None) -> None:
+        with self._logging_outage():
+            admitted = self._writer()
+            if quotas.limits_of(self._bucket) != quotas.NO_LIMITS:
+                raise _unsupported("a quota")
+            for user_id in {quotas.counted(writer, owner_id), quotas.counted(None, owner_id)}:
+                if user_id is not None and self._store.metadata.user_limits(user_id) != quotas.NO_LIMITS:
+                    raise _unsupported("writes of a user who has a quota")
+            admitted.check_key(key)
+            self._require_not_excluded(key)
+        self._admitted = admitted
 
-    def put(
-        self, new: NewObject, receive: Callable[[BlobSink], ingest.ReceivedBody], condition: Condition | None
-    ) -> Stored:
+    @contextmanager
+    def receiving(self, key: str) -> Iterator[BlobSink]:
+        assert self._admitted is not None
+        with self._logging_outage(), closing(self._admitted):
+            yield self._admitted.sink(key) or self._store.storage_for(self._bucket.name)
+
+    def publish(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
         store = self._store
-        with self._logging_outage(), closing(self._admit(new)) as writer:
-            received = receive(writer.sink(new.key) or store.storage_for(new.bucket))
-            size_bytes, etag = received.size_bytes, received.md5_hex
-            try:
-                version = NewVersion(
-                    bucket=new.bucket, key=new.key, version_id=NULL_VERSION, owner_id=new.owner_id,
-                    created_ms=store.now_ms(), size_bytes=size_bytes, etag=etag, content=received.content,
-                    attributes=new.attributes, tags=new.tags, acl=new.acl, checksum=received.checksum,
-                )  # fmt: skip
-                operation = op_id(
-                    store, self._bucket, new.key, size_bytes=size_bytes, etag=etag, attributes=new.attributes
-                )
-                with self.locked(new.key):
-                    published = self._put(writer, version, condition, operation)
-            finally:
-                with suppress(S3Error):  # the sweep finds it
-                    ingest.discard_blob(store, received.content.blob)
-        return Stored(published, etag, size_bytes, received.checksum)
-
-    def complete(self, new: NewVersion, condition: Condition | None, op_id: str) -> Published:
-        assert new.completes is not None
-        store = self._store
-        described = NewObject(new.bucket, new.key, new.owner_id, writer=new.writer)
-        with self._logging_outage(), closing(self._admit(described)) as writer, self.locked(new.key):
+        if new.completes is None:
+            with self.locked(new.key):
+                return self._put(new, condition, op_id)
+        self.admit(new.key, new.owner_id, new.writer)
+        with self.receiving(new.key), self.locked(new.key):
             self._require_same_parts(new)
-            published = self._put(writer, new, condition, op_id)
+            published = self._put(new, condition, op_id)
             with suppress(S3Error):  # it expires
                 store.metadata.abort_upload(new.bucket, new.key, new.completes.upload_id, new_op_id(), store.now_ms())
         return published
 
-    def delete(self, targets: Sequence[DeleteTarget]) -> Sequence[Removed | S3Error]:
-        def outcome(target: DeleteTarget, operation: str) -> Removed | S3Error:
+    def remove_all(self, removals: Sequence[tuple[Removal, Condition | None, str]]) -> Sequence[Removed | S3Error]:
+        def outcome(removal: Removal, condition: Condition | None, op_id: str) -> Removed | S3Error:
             try:
                 with self._logging_outage():
-                    return self._delete(target, operation)
+                    return self._remove(writer, removal, condition, op_id)
             except S3Error as error:
                 return error
 
         with self._logging_outage():
-            self._writer()
-        operations = [removal_op_id(self._store, self._bucket, each.key, each.version_id) for each in targets]
-        return runtime.gather(
-            [partial(outcome, *each) for each in zip(targets, operations, strict=True)], DELETES_AT_ONCE
-        )
+            writer = self._writer()
+        return runtime.gather([partial(outcome, *each) for each in removals], DELETES_AT_ONCE)
 
     def update(self, version: Version, change: VersionChange, op_id: str) -> None:
         metadata, key = self._store.metadata, version.key
@@ -150,10 +141,10 @@ class OriginWrites:
                 metadata.update_version(row.bucket, key, NULL_VERSION, replace(change, is_written_through=True), op_id)
 
     def locked(self, key: str) -> AbstractContextManager[object]:
-        return self._origins.locks.locked(self._store, self._bucket, key)
+        return self._locks.locked(self._store, self._bucket, key)
 
     def _logging_outage(self) -> AbstractContextManager[object]:
-        return self._origins.logging_outage(self._store, self._source.settings.name)
+        return logging_outage(self._store, self._source.settings.name)
 
     def _writer(self) -> Writer:
         """Raises: ServiceUnavailable unless the bucket is ready for writes; the error of the store's mode."""
@@ -162,28 +153,13 @@ class OriginWrites:
         marks.require_upgraded(self._store)
         attachment, known = attachment_of(bucket), writes_of(bucket)
         assert attachment is not None
-        if attachment.location != self._origins.location(attachment.origin):
+        if attachment.location != origin_location(self._source.settings):
             raise OriginUnavailable("its location has changed, and no scan has accepted that", "away")
         if known.obstacle:
             raise OriginUnavailable(known.obstacle, "not writable at present. Its status says why")
         if attachment.state is not State.FOLLOWING or not known.is_marked:
             raise ServiceUnavailable(f"The bucket {bucket.name} accepts writes after its next scan. Try again later.")
         return self._source.writer(known.mark)
-
-    def _admit(self, new: NewObject) -> Writer:
-        writer = self._writer()
-        if new.data_key is not None:
-            raise _unsupported("encryption")
-        if new.annotated is not None:
-            raise _unsupported("annotations")
-        if quotas.limits_of(self._bucket) != quotas.NO_LIMITS:
-            raise _unsupported("a quota")
-        for user_id in {quotas.counted(new.writer, new.owner_id), quotas.counted(None, new.owner_id)}:
-            if user_id is not None and self._store.metadata.user_limits(user_id) != quotas.NO_LIMITS:
-                raise _unsupported("writes of a user who has a quota")
-        writer.check_key(new.key)
-        self._require_not_excluded(new.key)
-        return writer
 
     def _require_not_excluded(self, key: str) -> None:
         settings = self._source.settings
@@ -195,7 +171,9 @@ class OriginWrites:
         if not settings.include_backups and is_in_repository(self._source, key):
             raise Unwritable("it belongs to a BleepStore backup, which needs `include_backups: true`")
 
-    def _put(self, writer: Writer, new: NewVersion, condition: Condition | None, operation: str) -> Published:
+    def _put(self, new: NewVersion, condition: Condition | None, operation: str) -> Published:
+        writer = self._admitted
+        assert writer is not None
         md5_hex = "" if new.completes else new.etag
         outgoing = Outgoing(new.key, new.size_bytes, partial(self._chunks, new), new.attributes, new.tags, md5_hex)
 
@@ -224,17 +202,17 @@ class OriginWrites:
         )
         return published or Published(NULL_VERSION, 0, entry.modified_ms, Versioning.UNVERSIONED)
 
-    def _delete(self, target: DeleteTarget, operation: str) -> Removed:
-        store, key, writer = self._store, target.key, self._writer()
+    def _remove(self, writer: Writer, removal: Removal, condition: Condition | None, operation: str) -> Removed:
+        store, key = self._store, removal.key
         self._require_not_excluded(key)
         try:
             writer.check_key(key)
         except Unwritable:
             if store.metadata.look_up(self._bucket.name, key).version is not None:
                 raise
-            check_condition(target.condition, None)
+            check_condition(condition, None)
             return _REMOVED
-        if target.version_id not in (None, NULL_VERSION):
+        if removal.version_id not in (None, NULL_VERSION):
             return _REMOVED
 
         def delete(token: str | None, is_conditional: bool) -> None:
@@ -242,10 +220,9 @@ class OriginWrites:
                 writer.delete(key, token, is_conditional=is_conditional)
 
         with self.locked(key):
-            found, _ = self._change(key, target.condition, delete, is_delete=True)
-            if (row := found.version) is None:
+            found, _ = self._change(key, condition, delete, is_delete=True)
+            if found.version is None:
                 return _REMOVED
-            removal = Removal(row.bucket, key, None, NULL_VERSION, row.owner_id, store.now_ms())
             self._commit(
                 found, key, None, lambda guard: store.metadata.remove(removal._replace(guard=guard), None, operation)
             )
@@ -262,7 +239,9 @@ class OriginWrites:
 
         found = self._look_up(key)
         row, known = found.version, None
-        if is_enforced(row) and _holds(condition, row):
+        # Some S3 services ignore If-Match once the object has been deleted.
+        must_ask = condition is not None and condition.needs_object and not self._source.has_exact_tokens
+        if is_enforced(row) and _holds(condition, row) and not must_ask:
             if row is None:
                 known = None if is_delete else _Known(found, None)
             elif ref := row.content.origin_ref:

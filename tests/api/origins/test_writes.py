@@ -192,6 +192,10 @@ def test_a_condition_is_judged_by_what_the_origin_really_has(sides, bucket, orig
     assert origin.get(key) == b"changed by them"
     bucket.s3.complete_multipart_upload(**completion, IfMatch=bucket.head(key)["ETag"])
     assert origin.get(key) == b"part"
+    etag = bucket.head(key)["ETag"]
+    origin.delete(key)
+    assert "NoSuchKey" in bucket.error("put_object", Key=key, Body=b"ours", IfMatch=etag)
+    assert origin.get(key) is None
 
 
 def test_a_conditional_delete_spares_a_changed_object(sides, bucket, origin, key):

@@ -10,9 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from bleepstore.origins.sources.base import Entry, ObjectChanged, OriginUnavailable, Unreadable
+from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Unreadable
 from bleepstore.origins.sources.directory import source as directory
 from bleepstore.origins.sources.directory.walk import DEPTH_MAX, FORBIDDEN
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.util import page_cache
 from tests.support.directory_source import LONG, at_once, listed, opened, raised, read, source_at
 from tests.support.origins import write_files

@@ -4,7 +4,7 @@ import random
 from contextlib import closing
 
 from bleepstore.origins import listing
-from bleepstore.origins.sources.base import Entry
+from bleepstore.origins.sources.entry import Entry
 
 
 def test_runs_merge_into_the_order_of_utf8_without_repeats(tmp_path, monkeypatch):

@@ -16,7 +16,7 @@ from bleepstore.core.integrity.expected import is_md5_etag
 from bleepstore.core.lookup import require_writable, write_through
 from bleepstore.core.objects import ingest
 from bleepstore.core.objects.read import chunks, open_content, verify_inline
-from bleepstore.core.objects.write import NewObject, Stored, publish, publish_received
+from bleepstore.core.objects.write import NewObject, Stored, publish, publish_received, put_through
 from bleepstore.core.store import COPY_MAX_BYTES, Store
 from bleepstore.domain.appends import RUNS_MAX
 from bleepstore.domain.digests import Digests
@@ -68,7 +68,9 @@ def copy_object(
     bucket = bucket_of(store, new.bucket)
     if origin := write_through(store, bucket):
         require_plain_source(store, bucket, source)
-        return origin.put(new, lambda sink: rewrite(store, sink, source, None, None, algorithm), condition)
+        return put_through(
+            store, origin, new, lambda sink: rewrite(store, sink, source, None, None, algorithm), condition
+        )
     storage = store.storage_for(new.bucket, new.attributes.storage_class)
     encryption = None if new.data_key is None else new.data_key.encryption
     manifest = source.content.manifest

@@ -13,7 +13,7 @@ from bleepstore.core.integrity.expected import is_md5_etag
 from bleepstore.core.lookup import write_through
 from bleepstore.core.objects import ingest
 from bleepstore.core.objects.read import part_rows
-from bleepstore.core.objects.write import NewObject, Stored
+from bleepstore.core.objects.write import NewObject, Stored, admit_to_origin
 from bleepstore.core.store import PART_MAX_BYTES, PART_MIN_BYTES, Store
 from bleepstore.domain import digests, multipart
 from bleepstore.domain.encryption import SSE_KMS, Encryption
@@ -121,7 +121,7 @@ def create_upload(
     bucket = bucket_of(store, new.bucket)
     operation = op_id(store, bucket, upload_id=upload.upload_id)
     if origin := write_through(store, bucket):
-        origin.admit(new)
+        admit_to_origin(store, origin, new)
         store.metadata.create_upload(upload, operation, is_written_through=True)
     else:
         store.metadata.create_upload(upload, operation)
@@ -232,9 +232,8 @@ def complete_upload(
         operation = op_id(
             store, found, key, size_bytes=new.size_bytes, etag=new.etag, upload_id=upload_id, attributes=new.attributes
         )
-        origin = write_through(store, found)
         try:
-            published = (origin.complete if origin else store.metadata.publish)(new, condition, operation)
+            published = (write_through(store, found) or store.metadata).publish(new, condition, operation)
         except ConditionalRequestConflict, NoSuchUpload:
             # After the part rows were read, another request added parts or completed the upload. Read them again.
             continue

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
@@ -11,7 +12,8 @@ from bleepstore.core.buckets.object_lock import locked_error
 from bleepstore.core.buckets.quotas import PRECHECK_MIN_BYTES, require_room
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.feed.describe import bucket_of, marker_state, op_id, removal_op_id, replication_state
-from bleepstore.core.lookup import write_through
+from bleepstore.core.hooks import WriteThrough
+from bleepstore.core.lookup import require_writable, write_through
 from bleepstore.core.objects import ingest
 from bleepstore.core.objects.ingest import ReceivedBody
 from bleepstore.core.store import SINGLE_PUT_MAX_BYTES, Store
@@ -24,6 +26,7 @@ from bleepstore.domain.object_lock import Configuration, Lock, lock_for_new_obje
 from bleepstore.domain.payload import Payload
 from bleepstore.domain.quotas import counted
 from bleepstore.domain.types import (
+    NULL_VERSION,
     Attributes,
     Bucket,
     Checksum,
@@ -76,11 +79,42 @@ def put_object(
     """
     bucket, size_bytes = bucket or bucket_of(store, new.bucket), payload.size_bytes
     if ORIGIN in bucket.documents and (origin := write_through(store, bucket)):
-        return origin.put(new, partial(_receive, store, new, payload), condition)
+        return put_through(store, origin, new, partial(_receive, store, new, payload), condition)
     if size_bytes is not None and size_bytes >= PRECHECK_MIN_BYTES:
         require_room(store, bucket, new.key, counted(new.writer, new.owner_id), size_bytes)
     received = _receive(store, new, payload, store.storage_for(new.bucket, new.attributes.storage_class))
     return publish_received(store, new, received, condition)
+
+
+def put_through(
+    store: Store,
+    origin: WriteThrough,
+    new: NewObject,
+    receive: Callable[[BlobSink], ReceivedBody],
+    condition: Condition | None,
+) -> Stored:
+    """Store an object in a writable origin. `receive` gets its bytes, of which no copy stays here."""
+    admit_to_origin(store, origin, new)
+    with origin.receiving(new.key) as sink:
+        received = receive(sink)
+        size_bytes, etag = received.size_bytes, received.md5_hex
+        try:
+            version = NewVersion(
+                bucket=new.bucket, key=new.key, version_id=NULL_VERSION, owner_id=new.owner_id,
+                created_ms=store.now_ms(), size_bytes=size_bytes, etag=etag, content=received.content,
+                attributes=new.attributes, tags=new.tags, acl=new.acl, checksum=received.checksum,
+            )  # fmt: skip
+            operation = op_id(store, new.bucket, new.key, size_bytes=size_bytes, etag=etag, attributes=new.attributes)
+            return Stored(origin.publish(version, condition, operation), etag, size_bytes, received.checksum)
+        finally:
+            with suppress(S3Error):  # the sweep finds it
+                ingest.discard_blob(store, received.content.blob)
+
+
+def admit_to_origin(store: Store, origin: WriteThrough, new: NewObject) -> None:
+    if new.data_key is not None or new.annotated is not None:
+        require_writable(store, bucket_of(store, new.bucket), "annotations" if new.data_key is None else "encryption")
+    origin.admit(new.key, new.owner_id, new.writer)
 
 
 def _receive(store: Store, new: NewObject, payload: Payload, storage: BlobSink) -> ReceivedBody:
@@ -162,7 +196,7 @@ def delete_object(
     now_ms, date_ms, found = store.now_ms(), store.date_ms(), bucket_of(store, bucket)
     target = DeleteTarget(key, version_id, condition, bypasses_governance)
     if origin := write_through(store, found):
-        (outcome,) = origin.delete([target])
+        (outcome,) = origin.remove_all([_removal(store, found, owner_id, target, now_ms, date_ms)])
         if isinstance(outcome, S3Error):
             raise outcome
         return outcome
@@ -186,9 +220,7 @@ def delete_objects(
 ) -> Sequence[Removed | S3Error]:
     """Delete many objects. Return a result or an error for each target, in the same order."""
     now_ms, date_ms, found = store.now_ms(), store.date_ms(), bucket_of(store, bucket)
-    if origin := write_through(store, found):
-        return origin.delete(targets)
-    outcomes = store.metadata.remove_all(
+    outcomes = (write_through(store, found) or store.metadata).remove_all(
         [_removal(store, found, owner_id, each, now_ms, date_ms) for each in paced(targets)]
     )
     return [locked_error(now_ms, date_ms) if isinstance(each, ObjectLocked) else each for each in outcomes]

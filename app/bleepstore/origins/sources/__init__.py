@@ -1,1 +1,1 @@
-"""The readers of each kind of origin. None of them can write."""
+"""The readers and writers of each kind of origin."""

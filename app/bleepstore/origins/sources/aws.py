@@ -19,7 +19,8 @@ from bleepstore.domain.names import READER_HEADER
 from bleepstore.domain.types import Checksum, Tags
 from bleepstore.origins.sources import remote
 from bleepstore.origins.sources.attributes import METADATA, attributes_in, is_read_back, milliseconds, tags_in
-from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, OriginUnavailable, Unreadable
+from bleepstore.origins.sources.base import Description, ObjectChanged, OriginUnavailable, Unreadable
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.status import log
 from bleepstore.s3_client.client import Client, Download, Pairs
 from bleepstore.s3_client.errors import Rejected, Unavailable, may_pass

@@ -15,7 +15,8 @@ from bleepstore.domain.types import Tags
 from bleepstore.domain.xml_text import document, tag_elements
 from bleepstore.origins.sources import remote
 from bleepstore.origins.sources.aws import CONSTANT, S3Source
-from bleepstore.origins.sources.base import Entry, ObjectChanged, OriginUnavailable
+from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.sources.remote_writer import (
     BACKSLASH,
     EMPTY_SEGMENT,

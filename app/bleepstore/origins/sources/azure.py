@@ -15,7 +15,8 @@ from bleepstore.config.values.origins import Origin
 from bleepstore.domain.types import Tags
 from bleepstore.origins.sources import remote
 from bleepstore.origins.sources.attributes import METADATA, attributes_in, is_read_back, milliseconds, tags_in
-from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, Unreadable
+from bleepstore.origins.sources.base import Description, ObjectChanged, Unreadable
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.storage.remote.retry import Trouble
 from bleepstore.storage.remote.upstream import Download
 from bleepstore.util.lazy_import import LazyModule

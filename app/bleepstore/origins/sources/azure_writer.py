@@ -16,7 +16,8 @@ from bleepstore.domain.xml_text import HEAD, tag_elements
 from bleepstore.origins.sources import buffering_writer, remote
 from bleepstore.origins.sources.attributes import METADATA, milliseconds
 from bleepstore.origins.sources.azure import OBSTACLES, AzureSource
-from bleepstore.origins.sources.base import Entry, ObjectChanged
+from bleepstore.origins.sources.base import ObjectChanged
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.sources.remote_writer import (
     BACKSLASH,
     EMPTY_SEGMENT,

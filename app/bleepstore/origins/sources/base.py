@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Generator, Mapping, Sequence
-from typing import TYPE_CHECKING, NamedTuple, Self
+from typing import NamedTuple, Self
 
 from bleepstore.config.values.origins import Origin
 from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable
 from bleepstore.domain.types import Attributes, Checksum, Tags
-
-if TYPE_CHECKING:
-    from bleepstore.origins.sources.writing import Writer
+from bleepstore.origins.sources.entry import Entry
+from bleepstore.origins.sources.writing import Writer
 
 
 class OriginUnavailable(ServiceUnavailable):
@@ -35,17 +34,6 @@ class Unreadable(InternalError):
     def __init__(self, reason: str) -> None:
         super().__init__(f"The object cannot be read from the bucket's origin: {reason}.")
         self.reason = reason
-
-
-class Entry(NamedTuple):
-    """An object as the origin lists it. The key lacks the configured prefix, and need not be a valid key."""
-
-    key: str
-    size_bytes: int = 0
-    modified_ms: int = 0
-    token: str = ""  # up to 200 printable ASCII characters that change whenever the content does
-    etag: str = ""  # empty if the origin has none that S3 clients can use
-    obstacle: str = ""  # why it cannot be read, as in `Unreadable`
 
 
 class Description(NamedTuple):

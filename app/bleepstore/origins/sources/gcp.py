@@ -15,7 +15,8 @@ from bleepstore.domain.digests import is_checksum, is_supported
 from bleepstore.domain.types import Checksum
 from bleepstore.origins.sources import remote
 from bleepstore.origins.sources.attributes import METADATA, attributes_in, is_read_back
-from bleepstore.origins.sources.base import Description, Entry, ObjectChanged
+from bleepstore.origins.sources.base import Description, ObjectChanged
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError
 from bleepstore.storage.remote.upstream import Download
 from bleepstore.util.lazy_import import LazyModule

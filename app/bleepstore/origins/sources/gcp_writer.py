@@ -10,7 +10,8 @@ from urllib.parse import quote, urlencode
 from bleepstore.domain.errors import S3Error
 from bleepstore.origins.sources import buffering_writer
 from bleepstore.origins.sources.attributes import METADATA
-from bleepstore.origins.sources.base import Entry, ObjectChanged
+from bleepstore.origins.sources.base import ObjectChanged
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.sources.gcp import HEADERS, NO_BUCKET, GcpSource, as_text, entry_in
 from bleepstore.origins.sources.remote_writer import ABSENT, Unsupported, denied, refused
 from bleepstore.origins.sources.writing import Outgoing

@@ -21,7 +21,8 @@ from bleepstore.config import ConfigError
 from bleepstore.config.values.origins import Origin
 from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.domain.types import Body
-from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, OriginUnavailable, Source, Unreadable
+from bleepstore.origins.sources.base import Description, ObjectChanged, OriginUnavailable, Source, Unreadable
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.storage.base import CHUNK_MAX_BYTES
 from bleepstore.storage.remote.backend import SCAN_PAGES_MAX, THREAD_WAIT_MAX_S
 from bleepstore.storage.remote.download import RemoteBody

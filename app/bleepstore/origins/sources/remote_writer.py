@@ -21,7 +21,8 @@ from bleepstore.domain.names import KEY_MAX_BYTES
 from bleepstore.domain.types import Attributes, Tags
 from bleepstore.origins.sources import remote
 from bleepstore.origins.sources.attributes import headers_of
-from bleepstore.origins.sources.base import Entry, ObjectChanged
+from bleepstore.origins.sources.base import ObjectChanged
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.sources.writing import OWN_FOLDER, Conditions, Outgoing, Unwritable, Writer
 from bleepstore.storage.remote.retry import JOIN_DEADLINE_S, Kind, Trouble
 

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from bleepstore.domain.config.origins import Conditions as Conditions  # noqa: PLC0414
 from bleepstore.domain.errors import InvalidRequest
 from bleepstore.domain.types import Attributes, Tags
-from bleepstore.origins.sources.base import Entry
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.storage.base import BlobSink
 
 OWN_FOLDER: Final = ".bleepstore"  # has the marks, and the probe's objects. No client can use this name

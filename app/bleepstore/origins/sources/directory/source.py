@@ -20,12 +20,13 @@ from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Attributes
 from bleepstore.origins.exclusions import exclusions
-from bleepstore.origins.sources.base import Description, Entry, ObjectChanged, OriginUnavailable, Source, Unreadable
+from bleepstore.origins.sources.base import Description, ObjectChanged, OriginUnavailable, Source, Unreadable
 from bleepstore.origins.sources.directory.content_types import attributes_for, is_media
 from bleepstore.origins.sources.directory.reader import AT_ONCE_BYTES, FileReader, read_short
 from bleepstore.origins.sources.directory.root import ABSENT, Root
 from bleepstore.origins.sources.directory.walk import FORBIDDEN, entry_of, walk
 from bleepstore.origins.sources.directory.writer import DirectoryWriter
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.runtime.back_off import retry
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.base import CHUNK_MAX_BYTES

@@ -9,8 +9,9 @@ from collections.abc import Generator, Iterator
 from typing import Final
 
 from bleepstore.origins.exclusions import Exclusions
-from bleepstore.origins.sources.base import Entry, OriginUnavailable
+from bleepstore.origins.sources.base import OriginUnavailable
 from bleepstore.origins.sources.directory.root import ABSENT, Root
+from bleepstore.origins.sources.entry import Entry
 
 DEPTH_MAX: Final = 64  # each level holds two descriptors
 FORBIDDEN: Final = "the server has no permission to read it"

@@ -20,12 +20,13 @@ from bleepstore import runtime
 from bleepstore.domain.config.origins import Conditions
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import BlobRef
-from bleepstore.origins.sources.base import Entry, ObjectChanged, OriginUnavailable
+from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable
 from bleepstore.origins.sources.directory import drafts, folders
 from bleepstore.origins.sources.directory.drafts import Draft
 from bleepstore.origins.sources.directory.folders import closed
 from bleepstore.origins.sources.directory.root import ABSENT, Root, names_in
 from bleepstore.origins.sources.directory.walk import DEPTH_MAX, entry_of, token_of
+from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.sources.writing import MARK, OWN_FOLDER, FolderInTheWay, Outgoing, Unwritable, Writer
 from bleepstore.storage.base import BlobSink, BlobWriter
 from bleepstore.storage.buffers import Buffers
