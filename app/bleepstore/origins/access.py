@@ -34,6 +34,7 @@ from bleepstore.origins.sources.factory import source_for
 from bleepstore.origins.writes import OriginWrites
 
 UPDATES_AT_ONCE: Final = 16
+VERIFIED_AT_ONCE_BYTES: Final = 64 << 10  # hashing this much costs less than switching to a thread
 FOLDERS_MAX: Final = 10_000  # to cache; deleted buckets leave theirs behind
 
 
@@ -173,7 +174,9 @@ class Origins:
             opened = source.read(version.key, token, start, length)
             needs_verifying = is_copy or (expected.digest and store.verified.is_enabled)
             if needs_verifying and length == version.size_bytes:
-                body = opened.threads.offload(verifying, opened.body, expected)
+                is_short = isinstance(opened.body, bytes) and length <= VERIFIED_AT_ONCE_BYTES
+                verify = partial(verifying, opened.body, expected)
+                body = verify() if is_short else opened.threads.offload(verify)
                 opened = opened._replace(body=body, next_at_once=lambda: None)
         except (ObjectChanged, Unreadable, DamagedData) as error:
             self._on_failure(store, version, error)

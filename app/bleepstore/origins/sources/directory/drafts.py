@@ -57,19 +57,20 @@ class Draft:
         with suppress(PermissionError):  # some file systems have one mode for all files
             os.fchmod(self.fd, mode)
 
-    def finish(self) -> os.stat_result:
-        """Make the file durable, with a time that gives it a token of its own. The kernel's would be too coarse."""
+    def stamp(self) -> os.stat_result:
+        """Give the file a time that makes its token unique. The kernel's would be too coarse."""
         now_ns = time.time_ns() // 1_000 * 1_000
         os.utime(self.fd, ns=(now_ns, now_ns))
-        syscalls.fsync(self.fd)
         return os.fstat(self.fd)
+
+    def sync(self) -> None:
+        """Make the file durable. It needs a name first, or a file system without a journal would store it as deleted."""
+        assert self.name
+        syscalls.fsync(self.fd)
 
     def link(self, mark_fd: int, folder_fd: int, name: bytes) -> None:
         """Add a name, unless it is taken."""
-        if self.name:
-            os.link(self.name, name, src_dir_fd=mark_fd, dst_dir_fd=folder_fd)
-        else:
-            syscalls.link_unnamed(self.fd, folder_fd, name)
+        os.link(self.name, name, src_dir_fd=mark_fd, dst_dir_fd=folder_fd)
 
     def rename(self, mark_fd: int, name: bytes) -> None:
         """Give the file this name in the mark's folder."""

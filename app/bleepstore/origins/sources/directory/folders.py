@@ -16,7 +16,7 @@ from bleepstore.util import syscalls
 
 SYNCED_MAX: Final = 10_000
 
-_synced: set[tuple[int, int, bytes]] = set()  # the folders whose entries are known to be durable
+_synced: set[tuple[int, int, bytes]] = set()  # the device, inode and path of folders that are known to be durable
 
 
 @contextmanager
@@ -32,7 +32,7 @@ def descend(root: Root, top_fd: int, names: Sequence[bytes], *, creates: bool) -
     fd = os.dup(top_fd)
     try:
         device = os.fstat(fd).st_dev if names else 0
-        for name in names:
+        for depth, name in enumerate(names, 1):
             if (child_fd := _open_child(root, fd, name, creates=creates)) is None:
                 return fd, False
             with closed(fd) as parent_fd:
@@ -40,7 +40,7 @@ def descend(root: Root, top_fd: int, names: Sequence[bytes], *, creates: bool) -
                 status = os.fstat(fd)
                 if status.st_dev != device:
                     raise Unwritable("it is on another file system")
-                if creates and (identity := (device, status.st_ino, name)) not in _synced:
+                if creates and (identity := (device, status.st_ino, b"/".join(names[:depth]))) not in _synced:
                     syscalls.fsync(parent_fd)  # whoever has made the folder may not have done so yet
                     if len(_synced) >= SYNCED_MAX:
                         _synced.clear()
@@ -49,6 +49,12 @@ def descend(root: Root, top_fd: int, names: Sequence[bytes], *, creates: bool) -
         os.close(fd)
         raise
     return fd, True
+
+
+def is_synced(fd: int, names: Sequence[bytes]) -> bool:
+    """Return whether `descend` has made this folder's path durable."""
+    status = os.fstat(fd)
+    return (status.st_dev, status.st_ino, b"/".join(names)) in _synced
 
 
 def remove_if_empty(root: Root, parent_fd: int, name: bytes) -> bool:

@@ -99,6 +99,16 @@ class Root:
         runtime.after_turn(lambda: os.close(self._held.pop(thread)))
         return fd
 
+    def open_folders_at_once(self, *paths: bytes) -> list[int]:
+        """Open all paths with one system call each, or none. No path passes a link or a mount."""
+        if self._local is None or (root_fd := page_cache.open_cached_directory(self._encoded, self._local)) is None:
+            return []
+        fds = [fd for each in paths if (fd := page_cache.open_cached_below(root_fd, each + b"/.")) is not None]
+        is_whole = len(fds) == len(paths)
+        for fd in [root_fd] if is_whole else [root_fd, *fds]:
+            os.close(fd)
+        return fds if is_whole else []
+
     def sizes_of(self, keys: Iterable[str]) -> dict[str, int]:
         """Return the sizes of the keys that exist. This follows links to folders, so treat a size only as a hint."""
         fd = self.open()

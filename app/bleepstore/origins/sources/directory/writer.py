@@ -28,6 +28,7 @@ from bleepstore.origins.sources.directory.root import ABSENT, Root, names_in
 from bleepstore.origins.sources.directory.walk import DEPTH_MAX, entry_of, token_of
 from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.sources.writing import MARK, OWN_FOLDER, FolderInTheWay, Outgoing, Unwritable, Writer
+from bleepstore.runtime.shared_calls import SharedCalls
 from bleepstore.storage.base import BlobSink, BlobWriter
 from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.local.files import as_s3_errors
@@ -42,6 +43,7 @@ OWN_MODE: Final = 0o700
 _FINE_TIME_NS: Final = 1_700_000_001_000_001_000
 _OWN: Final = OWN_FOLDER.encode()
 _BUFFERS: Final = Buffers()
+_SYNCS: Final = SharedCalls()
 _REFUSALS: Final = {
     errno.EXDEV: "it is on another file system",
     errno.EBUSY: "a file system is mounted there",
@@ -216,6 +218,11 @@ class DirectoryWriter(Writer):
     def _place_of(self, key: str, *, creates: bool = False) -> Iterator[tuple[int, int | None, bytes]]:
         """Yield the descriptors of the mark and of the key's folder, if that exists, and the name in that folder."""
         *path, name = names_in(key.removesuffix("/"))
+        if fds := self._root.open_folders_at_once(b"%s/%s" % (_OWN, self.mark.encode()), b"/".join(path) or b"."):
+            with closed(fds[0]) as mark_fd, closed(fds[1]) as fd:
+                if not path or folders.is_synced(fd, path):
+                    yield mark_fd, fd, name
+                    return
         with self._marked() as (top_fd, mark_fd):
             fd, is_whole = folders.descend(self._root, top_fd, path, creates=creates)
             with closed(fd):
@@ -263,19 +270,21 @@ class DirectoryWriter(Writer):
                 draft.write(data)
             if old is not None:
                 draft.succeed(folder_fd, name, old)
-            new = entry_of(key, draft.finish())
+            new = entry_of(key, draft.stamp())
+            is_swap = is_conditional and token is not None
+            draft.rename(mark_fd, drafts.swap_name(token or "", new.token, key) if is_swap else drafts.draft_name())
+            draft.sync()
             try:
-                if not is_conditional:
-                    draft.rename(mark_fd, drafts.draft_name())
-                    os.rename(draft.name, name, src_dir_fd=mark_fd, dst_dir_fd=folder_fd)
-                    draft.name = b""
-                    syscalls.fsync(folder_fd)
-                elif token is None:
-                    draft.link(mark_fd, folder_fd, name)
-                    syscalls.fsync(folder_fd)
-                else:
+                if token is not None and is_swap:
                     _file_at(folder_fd, name, token, is_conditional)  # the sync has taken a while
                     _swap(draft, mark_fd, folder_fd, name, token, new)
+                elif is_conditional:
+                    draft.link(mark_fd, folder_fd, name)
+                    _sync_folder(folder_fd)
+                else:
+                    os.rename(draft.name, name, src_dir_fd=mark_fd, dst_dir_fd=folder_fd)
+                    draft.name = b""
+                    _sync_folder(folder_fd)
             except FileExistsError, FileNotFoundError, IsADirectoryError:
                 raise ObjectChanged from None
             self._draft = None
@@ -297,9 +306,9 @@ class DirectoryWriter(Writer):
             if not drafts.has_token(mark_fd, aside, token):
                 with suppress(OSError):  # it is kept
                     syscalls.rename_unless_taken(mark_fd, aside, folder_fd, name)
-                syscalls.fsync(folder_fd)
+                _sync_folder(folder_fd)
                 raise ObjectChanged
-            syscalls.fsync(folder_fd)
+            _sync_folder(folder_fd)
             with suppress(OSError):  # a scan removes it
                 os.unlink(aside, dir_fd=mark_fd)
             return None
@@ -330,6 +339,11 @@ class _Sink:
         """The draft stays where it is until the key is locked."""
 
 
+def _sync_folder(fd: int) -> None:
+    status = os.fstat(fd)
+    _SYNCS.run((status.st_dev, status.st_ino), partial(syscalls.fsync, fd))
+
+
 def _file_at(folder_fd: int, name: bytes, token: str | None, is_conditional: bool) -> os.stat_result | None:
     """Return the status of the file that is to be replaced. Raises: ObjectChanged, FolderInTheWay."""
     try:
@@ -347,21 +361,19 @@ def _file_at(folder_fd: int, name: bytes, token: str | None, is_conditional: boo
 
 def _swap(draft: Draft, mark_fd: int, folder_fd: int, name: bytes, token: str, new: Entry) -> None:
     """Replace a file that has `token`. Afterwards, the draft's name is that of the old file. Raises: ObjectChanged."""
-    aside = drafts.swap_name(token, new.token, new.key)
-    draft.rename(mark_fd, aside)
-    draft.name = b""  # from here on, only the token tells whether that file may be deleted
+    aside, draft.name = draft.name, b""  # from here on, only the token tells whether that file may be deleted
     try:
         syscalls.exchange(mark_fd, aside, folder_fd, name)
     except FileNotFoundError:
         draft.name = aside
         raise
     if drafts.has_token(mark_fd, aside, token):
-        syscalls.fsync(folder_fd)
+        _sync_folder(folder_fd)
         draft.name = aside
         return
     with suppress(OSError):
         syscalls.exchange(mark_fd, aside, folder_fd, name)
-    syscalls.fsync(folder_fd)
+    _sync_folder(folder_fd)
     if not drafts.has_token(mark_fd, aside, new.token):
         raise OriginUnavailable(f"another program changed {new.key!r} twice during a write", "busy")
     draft.name = aside
