@@ -28,6 +28,7 @@ SCAN_EVERY_S: Final = 300
 DIRECTORY_SCAN_EVERY_S: Final = 10
 AWAITED_SCAN_EVERY_S: Final = 10  # while a writable origin refuses writes
 IDLE_FACTOR: Final = 20  # an automatic pause is at least this many times as long as a listing
+SCANS_PER_S_MAX: Final = 4  # automatic ones of all buckets, because even an empty scan costs a few commits
 COUNT_EVERY_S: Final = 3_600  # how often to count the uncopied objects of a bucket that is not scanned
 RETRY_S: Final = (2.0, 300.0)  # the pause after a failure doubles from the first value to the second
 
@@ -85,11 +86,12 @@ class OriginJob(DurableJob):
         settings = origins_of(self.store).settings_of(attachment.origin)
         listing_s = found.listing_ms / 1_000
         shortest_s = DIRECTORY_SCAN_EVERY_S if settings and settings.backend == "directory" else SCAN_EVERY_S
-        pause_s = attachment.scan_every_s or max(shortest_s, IDLE_FACTOR * listing_s)
+        busy_s = max(IDLE_FACTOR * listing_s, origins_of(self.store).attached_count / SCANS_PER_S_MAX)
+        pause_s = attachment.scan_every_s or max(shortest_s, busy_s)
         if not self._scans_by_itself(attachment):
             pause_s = COUNT_EVERY_S
         if self._awaits_writes(attachment):
-            pause_s = min(pause_s, max(AWAITED_SCAN_EVERY_S, IDLE_FACTOR * listing_s))
+            pause_s = min(pause_s, max(AWAITED_SCAN_EVERY_S, busy_s))
         if found.failures:
             retry_s = max(pause_after(found.failures, *RETRY_S), listing_s)
             return min(pause_s, retry_s)
@@ -138,11 +140,13 @@ class OriginJob(DurableJob):
                 fill.CopyPass(round_).run(self.store.monotonic() + self._pause_s(round_.attachment, round_.status))
 
 
-KIND: Final = JobKind(
-    tasks.ORIGINS,
-    properties.ORIGINS_CHANGED,
-    lambda store: (OriginJob(store, each) for each, _ in attached_buckets(store)),
-)
+def _jobs(store: Store) -> list[OriginJob]:
+    jobs = [OriginJob(store, each) for each, _ in attached_buckets(store)]
+    origins_of(store).attached_count = len(jobs)
+    return jobs
+
+
+KIND: Final = JobKind(tasks.ORIGINS, properties.ORIGINS_CHANGED, _jobs)
 
 
 def _is_held(bucket: Bucket) -> bool:

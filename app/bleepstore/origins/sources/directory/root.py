@@ -116,7 +116,7 @@ class Root:
         try:
             for key in keys:
                 try:  # `suppress` would cost as much as the call
-                    sizes[key] = os.lstat(key.encode(), dir_fd=fd).st_size
+                    sizes[key] = 0 if key[-1] == "/" else os.lstat(key.encode(), dir_fd=fd).st_size
                 except OSError, ValueError:
                     pass
         finally:
