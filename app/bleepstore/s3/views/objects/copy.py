@@ -6,10 +6,11 @@ from collections.abc import Callable
 from functools import wraps
 from typing import TYPE_CHECKING
 
+from bleepstore.core import lookup
 from bleepstore.core.encryption.selection import encrypts_by_default
 from bleepstore.core.objects import copies
 from bleepstore.domain import conditions, encryption
-from bleepstore.domain.errors import BlobMissing, InvalidArgument, InvalidRequest
+from bleepstore.domain.errors import BlobMissing, InvalidArgument, InvalidRequest, SlowDown
 from bleepstore.domain.types import Lookup, Version, Versioning
 from bleepstore.s3 import object_log, xml
 from bleepstore.s3.access import annotations as annotating
@@ -31,19 +32,27 @@ else:
 
 bp = S3Blueprint("copy")
 
+ATTEMPTS_MAX = 16  # an origin keeps no replaced bytes, so each write to the source can end an attempt
+
 _DIRECTIVES = ("COPY", "REPLACE")
 _CHANGING_HEADERS = ("x-amz-storage-class", "x-amz-website-redirect-location", PREFIX)
 
 
 def retrying_replaced_source(view: Callable[[S3Request], S3Response]) -> Callable[[S3Request], S3Response]:
-    """Run a copy once more if its source was replaced after the lookup, here (I4) or in the bucket's origin."""
+    """Run a copy again if its source was replaced after the lookup, here (I4) or in the bucket's origin."""
 
     @wraps(view)
     def retrying(request: S3Request) -> S3Response:
-        try:
-            return view(request)
-        except BlobMissing:
-            return view(request)
+        sequence = None  # of the source, before the attempt
+        for _ in range(ATTEMPTS_MAX):
+            try:
+                return view(request)
+            except BlobMissing:
+                source = lookup.version(request.store, *copy_source.read(request.headers)).version
+                if source is not None and source.sequence == sequence:
+                    raise
+                sequence = source and source.sequence
+        raise SlowDown("The source of the copy keeps changing. Please try again.")
 
     return retrying
 
