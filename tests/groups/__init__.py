@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from tests import ROOT
-from tests.api.s3 import endpoint, on_cluster
+from tests.api.s3 import endpoint, on_cluster, on_gateway
 from tests.support import engines, storages
 from tests.support.components import PYTHON_ONLY
 from tests.support.servers import EMBEDDED_ENGINES
@@ -111,6 +111,7 @@ FULL = {
     **ON_BACKENDS,
     "s3-cluster": in_cluster(on_cluster.WHOLE, f"not full or {EACH_STORE}"),
     "s3-cluster-degraded": in_cluster(on_cluster.DEGRADED, EACH_STORE),
+    "s3-gateway": Group("api/s3", f"not full and {USUAL}", {on_gateway.VARIABLE: "1"}),
     # Mutants are excluded, because only the fixed examples are certain to detect them.
     "random": Group(
         "unit contract system/server api/iam system/reliability/models/test_reference_model.py",

@@ -27,7 +27,7 @@ AFFECTED = {
     "app/bleepstore/history": "history released s3 security console mutants cluster",
     "app/bleepstore/iam": "security clients console",
     "app/bleepstore/jobs": "s3 security released reliability clients",
-    "app/bleepstore/origins": "origins released s3 console moving-in",
+    "app/bleepstore/origins": "origins released s3 s3-gateway console moving-in reliability mutants",
     "app/bleepstore/replication": "s3 security released reliability clients moving-in",
     "app/bleepstore/select": "s3 server security clients applications",
     "app/bleepstore/testing": "moving-in pythons",

@@ -19,7 +19,7 @@ from typing import Any
 import pytest
 
 from bleepstore.domain.names import canonical_id
-from tests.api.s3 import on_cluster, raw
+from tests.api.s3 import on_cluster, on_gateway, raw
 from tests.api.s3.endpoint import FIRST_REGION, URL, Endpoint, Unusable
 from tests.api.s3.naming import fresh_name
 from tests.conftest import StartServer
@@ -80,6 +80,8 @@ def customer_key(letter: bytes) -> dict[str, str]:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    if on_gateway.VARIABLE in os.environ:
+        config.pluginmanager.register(on_gateway.Refusals())
     paths = [(config.invocation_params.dir / each.partition("::")[0]).resolve() for each in config.args]
     if os.environ.get(URL) and paths and all(path.is_relative_to(Path(__file__).resolve().parent) for path in paths):
         try:
@@ -101,6 +103,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[Any]) -> No
     def is_omitted(item: Any) -> bool:
         if ENDPOINT in config.stash:
             return is_local(item)
+        if on_gateway.VARIABLE in os.environ:
+            return not on_gateway.runs_there(item.fixturenames)
         return on_cluster.VARIABLE in os.environ and not on_cluster.runs_there(item.fixturenames)
 
     config.hook.pytest_deselected(items=[item for item in items if is_omitted(item)])
@@ -109,7 +113,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[Any]) -> No
 
 @pytest.fixture(scope="session")
 def shared_server(shared_server: StartServer, tmp_path_factory: pytest.TempPathFactory) -> Iterator[StartServer]:
-    """The fixture of tests/conftest.py, unless the run uses clusters."""
+    """The fixture of tests/conftest.py, unless the run uses gateways or clusters."""
+    if on_gateway.VARIABLE in os.environ:
+        yield on_gateway.sharing(shared_server, lambda: tmp_path_factory.mktemp("root"))
+        return
     condition = os.environ.get(on_cluster.VARIABLE)
     if condition is None:
         yield shared_server
