@@ -55,6 +55,7 @@ TIMEOUTS = {
     "observe.health": ("CHECK_MAX_S",),
     "observe.singleflight": ("WAIT_MAX_S", "CHEAP_S"),  # a reading that took longer than CHEAP_S would be cached
     "observe.traces": ("SEND_TIMEOUT_S",),
+    "origins.key_locks": ("LOCK_WAIT_MAX_S",),
     "runtime": ("QUEUE_WAIT_MAX_S",),
     "storage.aws.credentials": ("METADATA_TIMEOUT_S",),
     "storage.erasure.backend": ("CHECK_WAIT_MAX_S",),

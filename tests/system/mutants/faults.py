@@ -17,6 +17,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 from urllib.parse import unquote, unquote_to_bytes
 
@@ -25,7 +26,7 @@ from bleepstore.auth import chunked, presigned_parser, signature_parser, signer_
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.payload_mode import HEADER, read_mode
 from bleepstore.core.objects import ingest, write as objects
-from bleepstore.domain.errors import IncompleteBody, PreconditionFailed
+from bleepstore.domain.errors import BlobMissing, IncompleteBody, PreconditionFailed
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.principals import Principal
 from bleepstore.metadata.sql import objects as mutations
@@ -33,6 +34,10 @@ from bleepstore.metadata.sql.generations import GenerationCounters
 from bleepstore.metadata.sqlite import readers
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.observe import health
+from bleepstore.origins import access as origin_access, marks
+from bleepstore.origins.scan import Scan
+from bleepstore.origins.sources.directory import drafts, writer as directory_writer
+from bleepstore.runtime.back_off import retry
 from bleepstore.s3 import pipeline, xml
 from bleepstore.s3.access import authorize
 from bleepstore.s3.parsing import body, copy_source, headers
@@ -40,6 +45,7 @@ from bleepstore.s3.request import Query, Target
 from bleepstore.s3.routing import target
 from bleepstore.s3.views import common
 from bleepstore.s3.views.buckets import listing
+from bleepstore.s3.views.objects import reading
 from bleepstore.s3.web import cors_headers
 from bleepstore.s3.xml import read, tree
 from bleepstore.server.http import body as wire
@@ -390,6 +396,57 @@ def markup_may_be_long() -> None:
     _put(tree, MARKUP_MAX_BYTES=1 << 40)
 
 
+# -- Writable origins (I19) --------------------------------------------------------------------------------------
+
+
+def displaced_files_are_not_compared() -> None:
+    """Trust the comparison before a swap."""
+    _put(drafts, has_token=lambda *_: True)
+
+
+def scans_take_no_lock() -> None:
+    _put(Scan, _update_locked=lambda self, pair: self._update_all([pair]))
+
+
+def readers_take_no_lock() -> None:
+    """Index a changed file, and read it again, while its writer may be about to commit."""
+
+    def download_again(request: Any) -> Any:
+        return retry(
+            lambda: reading._download(request, common.require_replacement(request), may_be_stale=False),
+            BlobMissing,
+            reading.ORIGIN_PAUSES_S,
+        )
+
+    _put(origin_access, marks=SimpleNamespace(is_guarded=lambda *_: False))
+    _put(reading, _download_again=download_again)
+
+
+def marks_are_not_checked() -> None:
+    _put(marks, _why_away=lambda *_: "")
+
+
+def origins_files_are_not_synced() -> None:
+    _skip_syncs(drafts)
+
+
+def origins_folders_are_not_synced() -> None:
+    """Skip the sync after a file has got or lost its name. New folders and marks are still synced."""
+    _skip_syncs(directory_writer)
+    create_mark = directory_writer.DirectoryWriter.create_mark
+
+    def create_durable_mark(self: Any) -> None:
+        create_mark(self)
+        for folder in (self._root.path, os.path.dirname(self._root.path)):
+            os.fsync(os.open(folder, os.O_RDONLY))
+
+    _put(directory_writer.DirectoryWriter, create_mark=create_durable_mark)
+
+
+def _skip_syncs(module: Any) -> None:
+    _put(module, syscalls=SimpleNamespace(**vars(module.syscalls) | {"fsync": lambda _: None}))
+
+
 FAULTS: dict[str, Callable[[], None]] = {
     fault.__name__: fault
     for fault in (
@@ -428,5 +485,11 @@ FAULTS: dict[str, Callable[[], None]] = {
         users_are_remembered,
         nobody_else_has_a_turn,
         markup_may_be_long,
+        displaced_files_are_not_compared,
+        scans_take_no_lock,
+        readers_take_no_lock,
+        marks_are_not_checked,
+        origins_files_are_not_synced,
+        origins_folders_are_not_synced,
     )
 }

@@ -63,11 +63,12 @@ def nth(number: int, counts: Callable[[Call], bool] = lambda _: True) -> Callabl
 
 
 class Gate:
-    """Applies a rule to the calls on files below `folder`. A held call waits until its process is killed."""
+    """Applies a rule to the calls on files below `folder`. A held call waits until `release`, or until it is killed."""
 
     def __init__(self, folder: Path) -> None:
         require_root()
         self.held: list[Call] = []
+        self._cookies: list[int] = []  # of the held calls
         self._folder = f"{folder}/"
         self._rule: Rule = lambda _: PASS
         self._lock = threading.Lock()
@@ -85,7 +86,14 @@ class Gate:
 
     def set_rule(self, rule: Rule = lambda _: PASS) -> None:
         with self._lock:
-            self._rule, self.held = rule, []
+            self._rule, self.held, self._cookies = rule, [], []
+
+    def release(self) -> None:
+        """Let the held calls, and all later ones, go on."""
+        with self._lock:
+            cookies, self._rule, self.held, self._cookies = self._cookies, lambda _: PASS, [], []
+        for cookie in cookies:
+            self._send(cookie, PASS)
 
     def stop_at(self, is_the_step: Callable[[Call], bool]) -> None:
         """Hold the first call that matches, and all that follow. It becomes the first in `held`."""
@@ -117,7 +125,11 @@ class Gate:
             with self._lock:
                 if (verdict := self._rule(call)) == HOLD:
                     self.held.append(call)
+                    self._cookies.append(cookie)
                     return
+        self._send(cookie, verdict)
+
+    def _send(self, cookie: int, verdict: int) -> None:
         fcntl.ioctl(self._listener, _SEND, struct.pack("QqiI", cookie, 0, -verdict, 0 if verdict else _CONTINUE))
 
 

@@ -19,6 +19,7 @@ from tests.support import gateways, tiers
 from tests.support.cluster import Cluster, RunningNode
 from tests.support.components import require_python
 from tests.support.one_machine import Machine
+from tests.support.origins import with_origins, writable
 from tests.support.servers import RunningServer
 from tests.support.waiting import LONG_PATIENCE_S, attempts, wait_until
 from tests.system.cluster import hurried
@@ -35,6 +36,7 @@ ONE_PROCESS = {
     "rocksdb": {"BLEEPSTORE_METADATA_ENGINE": "rocksdb"},
     "jsonl": {"BLEEPSTORE_METADATA_ENGINE": "local"},
     "sqlite-backend": {"BLEEPSTORE_STORAGE_BACKEND": "sqlite"},
+    "gateway": {},
 }
 WITH_RQLITE = (FOUR_DISKS, THREE_NODES, "tiered-cluster")
 HOT_BYTES = 3 << 20  # small, so that blobs are evicted
@@ -62,6 +64,8 @@ class Installation:
         environ = {**ENVIRON, **ONE_PROCESS.get(setup, {})}
         if setup == "rocksdb":
             require_python("rocksdict")
+        if setup == "gateway":
+            environ |= with_origins(root=writable(self.add_disk("root"), gateway=True))
         if setup.startswith("tiered"):
             self.cold = [RunningServer(self.add_disk("cold"))]
             self.gate.submit(self.cold[0].start).result().client().create_bucket(Bucket=gateways.BUCKET)

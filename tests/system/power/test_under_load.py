@@ -7,9 +7,11 @@ from pathlib import Path
 import pytest
 
 from tests.support import tiers
+from tests.support.origins import Attached, files_in
 from tests.support.servers import RunningServer
 from tests.system.power.disks import FILE_SYSTEMS, Kept
 from tests.system.power.gate import nth
+from tests.system.power.load import BUCKET
 from tests.system.power.sites import FOUR_DISKS, ONE_PROCESS, THREE_NODES, Installation
 
 pytestmark = pytest.mark.timeout(1_800)
@@ -30,6 +32,14 @@ def cut_under_load(site: Installation) -> None:
     site.cut()
 
 
+def assert_serves_its_files(site: Installation) -> None:
+    """A scan also removes what the cuts have left in `.bleepstore`."""
+    bucket = Attached(site.servers[0], BUCKET)
+    bucket.run("scan")
+    bucket.assert_serves(files_in(site.folder / "root" / BUCKET))
+    assert site.load.complaints(site.servers) == []
+
+
 @pytest.mark.parametrize("file_system", FILE_SYSTEMS)
 @pytest.mark.parametrize("setup", CUTS)
 def test_cuts_under_load_lose_nothing(tmp_path: Path, setup: str, file_system: str) -> None:
@@ -38,6 +48,8 @@ def test_cuts_under_load_lose_nothing(tmp_path: Path, setup: str, file_system: s
         for _ in range(CUTS[setup]):
             cut_under_load(site)
             site.assert_returns_whole()
+        if setup == "gateway":
+            assert_serves_its_files(site)
         if site.cold:
             site.succeed("tier", "flush")
             site.kill()

@@ -7,6 +7,8 @@ acknowledged write began after that write ended.
 
 A database in another process may still commit a write that a dead worker sent it. With `commits_late`, a write that was
 cut off may therefore take effect at any time until `settle` is called for its key.
+
+A gateway's file has no ETag. With `loses_etags`, a write that was not acknowledged may therefore be served with any.
 """
 
 from __future__ import annotations
@@ -26,7 +28,7 @@ class State:
     blobs: tuple[str, ...] = ()
 
     def __str__(self) -> str:
-        return f"{self.size_bytes} bytes with ETag {self.etag}" if self.etag else "nothing"
+        return f"{self.size_bytes} bytes with ETag {self.etag}" if self.sha256 or self.etag else "nothing"
 
 
 ABSENT = State()
@@ -47,6 +49,7 @@ class History:
     """A thread-safe record of the writes to each key. A key that was never written is absent."""
 
     commits_late: bool = False
+    loses_etags: bool = False
     _attempts: dict[str, list[Attempt]] = field(default_factory=dict)
     _touched: set[str] = field(default_factory=set)
     _lock: threading.Lock = field(default_factory=threading.Lock)
@@ -95,7 +98,7 @@ class History:
         """Return why a read between `began_s` and `ended_s` cannot have returned `seen`, or None if it can."""
         with self._lock:
             attempts = list(self._attempts.get(key, [_beginning(ABSENT)]))
-        alike = [each for each in attempts if _is_same(each.state, seen) and each.began_s <= ended_s]
+        alike = [each for each in attempts if self._has_left(each, seen) and each.began_s <= ended_s]
         settled_s = max(each.began_s for each in attempts if each.is_acknowledged and each.ended_s < began_s)
         if any(each.ended_s >= settled_s for each in alike):
             return None
@@ -119,6 +122,11 @@ class History:
         with self._lock:
             last = {key: attempts[-1].state for key, attempts in self._attempts.items()}
         return {key: state for key, state in last.items() if state != ABSENT}
+
+    def _has_left(self, attempt: Attempt, seen: State) -> bool:
+        if self.loses_etags and not (attempt.is_acknowledged and seen.etag):
+            return attempt.state.sha256 == seen.sha256
+        return _is_same(attempt.state, seen)
 
 
 def _beginning(state: State) -> Attempt:

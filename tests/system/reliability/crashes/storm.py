@@ -77,6 +77,8 @@ class Report:
 class Storm:
     """A kill storm against a running server. It leaves the server running, with the written data."""
 
+    buckets: Sequence[str] = (BUCKET, VERSIONED_BUCKET)
+
     def __init__(self, server: RunningServer, plan: Plan) -> None:
         self.history = History(plan.commits_late)
         self.report = Report()
@@ -89,9 +91,10 @@ class Storm:
 
     def run(self) -> Report:
         with Caller(self._server) as caller:
-            for bucket in (BUCKET, VERSIONED_BUCKET):
+            for bucket in self.buckets:
                 assert caller.call("PUT", f"/{bucket}").status == 200
-            assert caller.call("PUT", f"/{VERSIONED_BUCKET}?versioning", VERSIONING).status == 200
+            if VERSIONED_BUCKET in self.buckets:
+                assert caller.call("PUT", f"/{VERSIONED_BUCKET}?versioning", VERSIONING).status == 200
         self._threads = [threading.Thread(target=self._write_on, args=(number,)) for number in range(WRITERS)]
         for thread in self._threads:
             thread.start()
@@ -105,6 +108,9 @@ class Storm:
                 thread.join()
         self.check(self.history.keys())
         return self.report
+
+    def writer(self, caller: Caller, seed: int) -> Writer:
+        return Writer(caller, self.history, self.report.tally, seed)
 
     def check(self, keys: Sequence[str]) -> None:
         """Verify these keys while no writer is active, and record their states as the new starting point."""
@@ -127,7 +133,7 @@ class Storm:
 
     def _write_on(self, number: int) -> None:
         with Caller(self._server) as caller:
-            writer = Writer(caller, self.history, self.report.tally, self._plan.seed * 1_000 + number)
+            writer = self.writer(caller, self._plan.seed * 1_000 + number)
             while not self._is_over:
                 try:
                     with self._gate.passage():

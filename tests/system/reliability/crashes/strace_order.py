@@ -41,6 +41,7 @@ class Call:
     begin: int
     end: int
     result: int = 0
+    opened: str = ""  # the path of the descriptor that the call has returned
 
     @property
     def path(self) -> str:
@@ -88,10 +89,10 @@ def parse(lines: Iterable[str]) -> Iterator[Call]:
             continue
         pid, rest = found.groups()
         if whole := _CALL.fullmatch(rest):
-            name, arguments, result, _ = whole.groups()
+            name, arguments, result, after = whole.groups()
             begin = number
         elif resumed := _RESUMED.fullmatch(rest):
-            name, tail, result, _ = resumed.groups()
+            name, tail, result, after = resumed.groups()
             started, head, begin = begun.pop(pid, (name, "", number))
             assert started == name, f"line {number}: {started} was resumed as {name}"
             arguments = head + tail
@@ -100,7 +101,7 @@ def parse(lines: Iterable[str]) -> Iterator[Call]:
                 begun[pid] = (unfinished.group(1), unfinished.group(2), number)
             continue
         if result != "?" and int(result) >= 0:
-            yield Call(name, arguments, begin, number, int(result))
+            yield Call(name, arguments, begin, number, int(result), after[1:].partition(">")[0])
 
 
 def violations(calls: Sequence[Call], kinds: Sequence[str], blobs: str, wal: str) -> list[str]:

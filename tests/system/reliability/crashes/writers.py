@@ -24,7 +24,7 @@ LARGE_MIN_BYTES, LARGE_MAX_BYTES = 100 << 10, 300 << 10
 FULL_PART_BYTES = 5 << 20
 
 GOOD = (200, 204)
-COPY_REFUSED = ("NoSuchKey", "PreconditionFailed")  # the source has changed, so the copy had no effect
+REFUSED = ("NoSuchKey", "PreconditionFailed")  # a condition did not hold, so the write had no effect
 
 
 class Unexpected(Exception):
@@ -166,7 +166,8 @@ class Writer:
 
     def _write(
         self, kind: str, key: str, state: State, send: Callable[[], Reply], is_right: Callable[[Reply], bool]
-    ) -> None:
+    ) -> bool:
+        """Send a write, and return whether it was acknowledged."""
         attempt = self._history.begin(key, state, tick())
         try:
             reply = send()
@@ -180,13 +181,14 @@ class Writer:
             self._history.acknowledge(attempt, tick())
             with self._tally.lock:
                 self._tally.acknowledged[kind] += 1
-        elif kind == "copy" and reply.code in COPY_REFUSED:
+        elif kind in ("copy", "conditional") and reply.code in REFUSED:
             self._history.refuse(key, attempt)
             with self._tally.lock:
                 self._tally.refused[reply.code] += 1
         else:
             self._history.cut_off(attempt, tick())
             raise Unexpected(f"{key}: {reply}")
+        return attempt.is_acknowledged
 
     def _key(self) -> str:
         is_hot = self._dice.random() < 0.1

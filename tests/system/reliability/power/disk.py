@@ -113,12 +113,26 @@ class Disk:
         """Start from the current contents of `root`, and treat them as synced."""
         self._root = root
         self._tree = _read(root)
+        self._unnamed: dict[str, File] = {}  # by the paths that the kernel makes up for them
         self._syncs: dict[object, tuple[Node, int]] = {}
 
     def create(self, path: str, _: object = None) -> None:
         folder, name = self._place(path)
         if name not in folder.now:
             folder.put(name, File())
+
+    def create_unnamed(self, path: str, _: object = None) -> None:
+        self._unnamed[path] = File()
+
+    def link(self, path: str, existing: str) -> None:
+        folder, name = self._place(path)
+        folder.put(name, self._file(existing))
+
+    def exchange(self, path: str, other_path: str) -> None:
+        (folder, name), (other, other_name) = self._place(path), self._place(other_path)
+        node, other_node = folder.now[name], other.now[other_name]
+        folder.put(name, other_node)
+        other.put(other_name, node)
 
     def make_folder(self, path: str, _: object = None) -> None:
         if path != self._root:
@@ -168,7 +182,7 @@ class Disk:
         if path == self._root:
             return self._tree
         folder, name = self._place(path)
-        return folder.now.get(name)
+        return folder.now.get(name) or self._unnamed.get(path)
 
     def _place(self, path: str) -> tuple[Folder, str]:
         """Return the parent directory of a path, and the path's last component."""

@@ -77,8 +77,11 @@ def load(
     pause_s: float,
     seed: int,
     until: Callable[[], bool] = lambda: True,
+    is_gateway: bool = False,
 ) -> None:
     """Run several clients that make `count` changes each, and then continue until `until()` is true.
+
+    A gateway gets no versions, and its keys are in folders.
 
     Raises: the first exception that any client raised.
     """
@@ -86,7 +89,8 @@ def load(
 
     def run(number: int) -> None:
         try:
-            _Client(server.client(), ledger, number, Random(f"{seed}-{number}")).run(count, pause_s, until)
+            kind = _GatewayClient if is_gateway else _Client
+            kind(server.client(), ledger, number, Random(f"{seed}-{number}")).run(count, pause_s, until)
         except BaseException as error:
             failures.append(error)
 
@@ -158,3 +162,12 @@ class _Client:
 
     def _note(self, answer: dict[str, Any], target: Target, body: bytes | None) -> None:
         self._ledger.note(answer, target, None if body is None else hashlib.sha256(body).hexdigest())
+
+
+class _GatewayClient(_Client):
+    def _put_version(self) -> None:
+        self._put()
+
+    def _target(self, bucket: str = PLAIN) -> Target:
+        number = self._random.randrange(KEYS)
+        return Target(bucket, f"{number % 3}/{number % 2}/{self._number}-{number}")

@@ -29,6 +29,7 @@ LONGEST_BYTES = 8 << 20  # strace's limit for one write, larger than any write o
 
 _HEX = re.compile(r"(?:\\x[0-9a-f]{2})+")
 _QUOTED = re.compile(r'"([^"]*)"')
+_PLACE = re.compile(r'(?:<([^>]*)>, )?"([^"]*)"')  # a path, after the directory to which it may be relative
 _REQUEST_ID = re.compile(rb"\r\nx-amz-request-id: *([0-9A-F]+)\r\n", re.IGNORECASE)
 
 
@@ -75,13 +76,13 @@ class RecordedServer(RunningServer):
             "-e", f"trace={FILES},{DATA},{REPLIES}", "-o", str(self._trace_path(self.starts)), "--", *super().command(),
         ]  # fmt: skip
 
-    def steps(self) -> list[Step]:
+    def steps(self, directory: Path | None = None) -> list[Step]:
         """Return the steps recorded since the first start. Call this only after the server has exited."""
         found: list[Step] = []
         for number in range(1, self.starts + 1):
             with open(self._trace_path(number), encoding="ascii") as lines:
                 calls = parse(line.rstrip("\n") for line in lines)
-                found += steps_of(calls, str(self.data_dir), number)
+                found += steps_of(calls, str(directory or self.data_dir), number)
         return found
 
     def _stop(self) -> bool:
@@ -114,8 +115,13 @@ def steps_of(calls: Iterable[Call], directory: str, start: int) -> Iterator[Step
     """
     placed: list[tuple[int, int, Step]] = []
     offsets: dict[str, int] = {}
+    unnamed: dict[str, str] = {}
     for call in calls:
+        if call.name == "openat" and "O_TMPFILE" in call.arguments:
+            unnamed[f"/proc/self/fd/{call.result}"] = _decoded(call.opened).decode()
         for line, step in _steps(call, offsets, start):
+            if step.kind == "link":
+                step = step._replace(argument=unnamed.get(str(step.argument), step.argument))
             if step.kind == "reply" or f"{step.path}/".startswith(f"{directory}/"):
                 placed.append((line, len(placed), step))
     for _, _, step in sorted(placed, key=lambda each: each[:2]):
@@ -140,19 +146,24 @@ def _steps(call: Call, offsets: dict[str, int], start: int) -> Iterator[tuple[in
 
 def _named(call: Call, offsets: dict[str, int]) -> Iterator[Step]:
     """Yield the steps of a system call that takes paths."""
-    path, *others = (each.decode() for each in _strings(call))
-    if call.name == "openat":
+    path, *others = (os.path.join(*map(_decoded, each)).decode() for each in _PLACE.findall(call.arguments))
+    if call.name == "openat" and "O_TMPFILE" in call.arguments:
+        offsets[path := _decoded(call.opened).decode()] = 0
+        yield Step("create_unnamed", path)
+    elif call.name == "openat":
         offsets[path] = 0
         if "O_CREAT" in call.arguments:
             yield Step("create", path)
         if "O_TRUNC" in call.arguments:
             yield Step("resize", path, 0)
-    elif call.name == "rename":
-        yield Step("rename", path, others[0])
-    elif call.name in ("unlink", "rmdir"):
+    elif call.name.startswith("rename"):
+        yield Step("exchange" if "RENAME_EXCHANGE" in call.arguments else "rename", path, others[0])
+    elif call.name == "linkat":
+        yield Step("link", others[0], path)
+    elif call.name in ("unlink", "unlinkat", "rmdir"):
         yield Step("remove", path)
     else:
-        yield Step("make_folder" if call.name == "mkdir" else call.name, path)  # Disk supports no other calls
+        yield Step("make_folder" if call.name.startswith("mkdir") else call.name, path)  # Disk supports no other calls
 
 
 def _written(call: Call, offsets: dict[str, int]) -> Iterator[Step]:

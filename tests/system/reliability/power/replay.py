@@ -65,6 +65,10 @@ class Replay:
                 self._cut(disk, [Cut.ONLY_DELETIONS], f"step {number}", random)
         return self.findings
 
+    def inspect(self) -> list[str]:
+        """Return a message for each problem of the state that is in the directory now."""
+        return complaints(self.directory, self.settings, list(self.ledger.written), self._complain)
+
     def _cut(self, disk: Disk, cuts: Sequence[Cut], moment: str, random: Random) -> None:
         for cut in cuts:
             content = sorted(disk.after(cut, random))
@@ -73,7 +77,7 @@ class Replay:
             lay_down(self.directory, content, random)
             self.findings.states += 1
             try:
-                wrong = complaints(self.directory, self.settings, list(self.ledger.written), self._complain)
+                wrong = self.inspect()
             except Exception as error:
                 wrong = [f"no start: {error!r}"]
             self.findings.wrong += [f"{moment}, {cut.name}: {sentence}" for sentence in wrong]
