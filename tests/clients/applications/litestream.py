@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import shutil
 import sqlite3
 from contextlib import closing
+from pathlib import Path
 
 from loadtests.support.peers import REGION
 from tests.clients.applications.workspace import Application, Grant, Workspace
@@ -38,6 +40,15 @@ def life_cycle(work: Workspace) -> None:
     with closing(sqlite3.connect(work.folder / "restored.db")) as restored:
         assert restored.execute("pragma integrity_check").fetchall() == [("ok",)]
         assert restored.execute("select content from t").fetchall() == written
+
+
+def restore_from_files(work: Workspace, folder: Path) -> None:
+    """After `life_cycle`, restore the database from a copy of the bucket's objects, which are files in `folder`."""
+    shutil.copytree(folder / "db", levels := work.folder / "replica/ltx")
+    for level in list(levels.iterdir()):  # a replica in a directory names its levels without leading zeros
+        level.rename(levels / str(int(level.name)))
+    work.run(require("litestream", how=WITH_CONDA), "restore", "-o", "from-files.db", levels.parent.as_uri())
+    assert (work.folder / "from-files.db").read_bytes() == (work.folder / "restored.db").read_bytes()
 
 
 def _config(work: Workspace) -> str:

@@ -15,6 +15,7 @@ from tests.clients.applications import bun, hadoop, java, java_sdk, litestream, 
 from tests.clients.applications.workspace import Application, Grant, prepared
 from tests.support.components import require
 from tests.support.namespaces import own_network
+from tests.support.origins import files_in
 
 APPLICATIONS = [*applications.JOBS.values(), *(each.APPLICATION for each in (bun, java_sdk, litestream, minio_java))]
 
@@ -30,6 +31,18 @@ def server(tmp_path: Path) -> Iterator[peers.Server]:
 def test_life_cycle(application: Application, server: peers.Server) -> None:
     with prepared(application, server) as work:
         application.life_cycle(work)
+
+
+def test_litestream_works_on_a_gateway_and_restores_from_its_files(tmp_path: Path) -> None:
+    (root := tmp_path / "root").mkdir()
+    with (
+        own_network(),
+        peers.bleepstore(tmp_path, ("--gateway", str(root)), workers="2", setup=Setup(tls=True)) as gateway,
+        prepared(litestream.APPLICATION, gateway) as work,
+    ):
+        litestream.life_cycle(work)
+        assert set(files_in(root / work.bucket)) == work.keys()
+        litestream.restore_from_files(work, root / work.bucket)
 
 
 def test_bun_works_with_its_default_region(server: peers.Server) -> None:

@@ -4,22 +4,20 @@ from __future__ import annotations
 
 import json
 import shutil
-import subprocess
 from pathlib import Path
 
 import boto3
 import pytest
 
+from tests.clients.tools.state_lock_checks import STATE, check_a_run_locks_the_state
 from tests.clients.tools.tofu_project import AT_FIRST, CHANGED, PROVIDER, TIMEOUT_S, Tofu, at, dead_end, server, tofu
 from tests.support.components import require_opentofu
 from tests.support.servers import RunningServer
-from tests.support.waiting import PATIENCE_S, wait_until
 
 __all__ = ["dead_end", "server", "tofu"]  # fixtures
 
 
 RESOURCES = Path(__file__).with_name("opentofu")
-STATE, LOCK = "main.tfstate", "main.tfstate.tflock"
 
 # All other resources are imported by their id in the state.
 IMPORT_IDS = {
@@ -82,22 +80,4 @@ def import_ids(state: bytes) -> dict[str, str]:
 
 
 def test_a_run_locks_the_state(server: RunningServer, tofu: Tofu) -> None:
-    """The first run holds the lock while it waits for approval. Its resource needs no provider."""
-    s3 = server.client()
-
-    def keys() -> list[str]:
-        return [each["Key"] for each in s3.list_objects_v2(Bucket="state").get("Contents", ())]
-
-    (tofu.home / "main.tf").write_text('resource "terraform_data" "one" {}\n')
-    tofu("init")
-    with subprocess.Popen(
-        [tofu.program, "apply"], env=tofu.environ, cwd=tofu.home, stdin=subprocess.PIPE, stdout=subprocess.PIPE
-    ) as first:
-        try:
-            wait_until(lambda: LOCK in keys(), "the lock")
-            assert "Error acquiring the state lock" in tofu("plan", "-json", expect=1)
-            assert b"1 added" in first.communicate(b"yes\n", timeout=PATIENCE_S)[0]
-        finally:
-            first.kill()
-    assert keys() == [STATE]
-    tofu("plan", "-detailed-exitcode")
+    check_a_run_locks_the_state(server, tofu)
