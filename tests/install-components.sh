@@ -7,14 +7,14 @@ cd "$(dirname "$0")/.."
 umask 022
 
 ALL="strace openssl curl postgres rqlite rqlite-stock redis aws mc minio minio-2023 rclone helm opentofu vault node azurite fake-gcs-server
-     chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables grpcurl axe
+     bindfs chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables grpcurl axe
      garage seaweedfs pythons ext4 xfs bun clickhouse hadoop java-sdk litestream minio-java mountpoint pgbackrest
      registry s5cmd actionlint versitygw"
 APPLICATIONS=tests/clients/applications/programs
 
 install() {
   case $1 in
-    chromium | curl | docker-compose | iptables | openssl | restic | s3cmd | s3fs | strace | wrk) debian "$1" "$1" ;;
+    bindfs | chromium | curl | docker-compose | iptables | openssl | restic | s3cmd | s3fs | strace | wrk) debian "$1" "$1" ;;
     actionlint) conda actionlint actionlint=1.7.12 shellcheck=0.11.0 ;;
     aws) python_packages aws awscli==1.46.3 'botocore[crt]' ;; # with awscrt, it supports every checksum algorithm
     axe) npm_packages tests/api/console .tools/axe ;;
