@@ -257,8 +257,9 @@ storage:
     endpoint_url: ""            # custom URL of the storage account; empty: the standard Azure URL
     connection_string: ""       # connection string with the account key
     use_managed_identity: false # authenticate with the managed identity of the machine or pod instead of a key
-  origins: {}                   # existing buckets and directories by name, which the server may read and serve, such as
-                                # `{nas: {backend: directory, path: /mnt/photos, attach_as: photos}}`
+  origins: {}                   # existing buckets and directories by name, which the server serves under their own
+                                # keys, such as `{nas: {backend: directory, path: /mnt/photos, attach_as: photos}}`;
+                                # with `writable: true` or `gateway: true`, it also writes to one
 
 # Master keys and key management services. See docs/tasks/encryption.md.
 encryption:

@@ -20,15 +20,18 @@ def require_outside(config: Config, store: Store | None, target: str, endpoint_u
     """`target` is a path, or s3://BUCKET/PREFIX. Raises: ConfigError."""
     if name := origin_around(config, store, target, endpoint_url):
         raise ConfigError(
-            f"{target} is inside the origin {name}, which is only ever read: whatever is written there could be "
-            "served to its bucket's readers. Choose a place outside it"
+            f"{target} is inside the origin {name}, so whatever is written there could be served to clients. Choose a "
+            "place outside it"
         )
 
 
 def origin_around(config: Config, store: Store | None, target: str, endpoint_url: str = "") -> str | None:
     locations = {origin_location(each): each.name for each in config.storage.origins}
     if store is not None:
-        locations |= {each.location: each.origin for _, each in origin_rules.attached_buckets(store)}
+        for _bucket, each in origin_rules.attached_buckets(store):
+            name, _, folder = each.origin.partition("/")
+            # A new folder in a gateway's root would become a bucket.
+            locations[each.location.removesuffix(f"/{folder}") if folder else each.location] = name
     return next((name for location, name in locations.items() if _is_inside(location, target, endpoint_url)), None)
 
 

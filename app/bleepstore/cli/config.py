@@ -251,6 +251,11 @@ def _check_store(config: Config, store: Store) -> None:
     if reason := store.mode.why(SALVAGED):
         _warn(reason)
     features.check(config, Start(store, _warn, is_whole=True))
+    if any(each.writable for each in config.storage.origins):
+        from bleepstore.origins.startup import probe_marks
+
+        for text in probe_marks(store):
+            _warn(text)
     check_tiered(config, store)
     unavailable = store.ownership.dry_run_start()
     for text in backend_warnings(unavailable):

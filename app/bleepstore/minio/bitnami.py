@@ -15,7 +15,7 @@ from bleepstore.config.minio import options as minio
 from bleepstore.config.minio.data_dir import MINIO_DIRECTORY, has_only_minio_data
 from bleepstore.config.minio.taken_over import store_of
 from bleepstore.config.paths.relative import DATA_PATHS
-from bleepstore.config.sources.readers import IN_DATA_DIR, ORIGIN_FLAGS, config_file, data_dir, gather
+from bleepstore.config.sources.readers import FLAGS_OF_ORIGINS, IN_DATA_DIR, config_file, data_dir, gather
 from bleepstore.observe.terminal import notify
 from bleepstore.runtime.data_lock import LOCK_NAME
 from bleepstore.util import file_modes
@@ -84,7 +84,7 @@ def _has_chosen_place(overrides: Mapping[str, str], path: str | None, environ: M
     except ConfigError:
         return True  # loading reports the error
     names = {name for name, entry in given.items() if entry.source != "BLEEPSTORE_DATA_DIR"}
-    return ORIGIN_FLAGS in overrides or bool(names & {*PLACE_SETTINGS, "storage.origins"})
+    return not FLAGS_OF_ORIGINS.isdisjoint(overrides) or bool(names & {*PLACE_SETTINGS, "storage.origins"})
 
 
 def _is_same(one: str, other: str) -> bool:

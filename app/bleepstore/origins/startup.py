@@ -12,7 +12,7 @@ from bleepstore import runtime
 from bleepstore.config import Config, ConfigError
 from bleepstore.config.minio.data_dir import why_no_origin
 from bleepstore.config.paths.description import origin_location
-from bleepstore.config.values.origins import Origin
+from bleepstore.config.values.origins import Origin, folder_of
 from bleepstore.core.buckets.crud import BucketSpec
 from bleepstore.core.buckets.defaults import StartupOrigins
 from bleepstore.core.buckets.origin_rules import attached_buckets
@@ -22,9 +22,12 @@ from bleepstore.core.store import Store
 from bleepstore.domain.config.origins import Attachment, Copy, attachment_of
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import Bucket
-from bleepstore.origins import commands, status
-from bleepstore.origins.gateway_root import STATE
-from bleepstore.origins.sources.base import OriginUnavailable
+from bleepstore.origins import commands, marks, status
+from bleepstore.origins.access import origins_of
+from bleepstore.origins.exclusions import exclusions
+from bleepstore.origins.gateway import FOLDERS_MAX, Gateway, _why_no_bucket
+from bleepstore.origins.gateway_root import STATE, require_root
+from bleepstore.origins.sources.base import OriginUnavailable, Source
 from bleepstore.origins.sources.factory import source_for
 from bleepstore.util import extras
 
@@ -60,15 +63,43 @@ def check(config: Config, store: Store) -> Iterator[str]:
 
 
 def probe(config: Config) -> Iterator[str]:
-    """Yield a warning for each origin that cannot be listed."""
+    """Yield a warning for each origin that cannot be listed or written, and each folder that cannot be a bucket.
+
+    This writes nothing, so it cannot tell whether a service permits writes.
+    """
     for origin in config.storage.origins:
         try:
-            with closing(source_for(origin, config, "").pages()) as pages:
-                if not any(pages):
-                    yield f"the origin {origin.name} is empty"
+            source = source_for(origin, config, "")
+            if origin.gateway:
+                yield from _probe_folders(origin, source)
+            else:
+                with closing(source.pages()) as pages:
+                    if not any(pages) and not origin.writable:
+                        yield f"the origin {origin.name} is empty"
+            if reason := _why_unwritable(origin):
+                yield reason
         except S3Error as error:
             about = f"the origin {origin.name} cannot be read: "
             yield about + status.reason_of(error).removeprefix(about)
+
+
+def probe_marks(store: Store) -> Iterator[str]:
+    """Yield a warning for each writable origin that lacks the mark which this store has given it."""
+    origins = origins_of(store)
+    away = ""
+    if (gateway := store.features.get(Gateway)) and gateway.settings.writable and STATE.read(store.metadata).location:
+        try:
+            require_root(store, origins.source(store, gateway.settings.name))
+        except S3Error as error:
+            away = f"{gateway.settings.name}/"
+            yield f"the gateway would be away: {status.reason_of(error)}"
+    for bucket, attachment in attached_buckets(store):
+        if attachment.is_scanned and origins.settings_of(attachment.origin):
+            try:
+                if not (away and attachment.origin.startswith(away)):
+                    marks.require_in_place(bucket, origins.source(store, attachment.origin))
+            except S3Error as error:
+                yield f"the bucket {bucket.name} would refuse writes: {status.reason_of(error)}"
 
 
 def attach_missing(config: Config, store: Store, owner_id: str) -> None:
@@ -93,6 +124,25 @@ def attach_in_cluster(config: Config, store: Store, owner_id: str) -> None:
             logged = reason
             status.log.warning("origin.attach_waits", extra={"reason": reason})
         runtime.sleep(RETRY_S)
+
+
+def _probe_folders(root: Origin, source: Source) -> Iterator[str]:
+    excluded, buckets = exclusions(root.exclude), 0
+    for entry in sorted(source.writer("").folders(FOLDERS_MAX)):
+        if excluded.matched(f"{entry.key}/"):
+            continue
+        if reason := _why_no_bucket(entry, buckets):
+            yield f"the folder {entry.key!r} of the origin {root.name} cannot be a bucket: {reason}"
+            continue
+        buckets += 1
+        if reason := _why_unwritable(folder_of(root, entry.key)):
+            yield reason
+
+
+def _why_unwritable(origin: Origin) -> str:
+    if origin.writable and origin.path and not os.access(origin.path, os.W_OK | os.X_OK, effective_ids=True):
+        return f"the origin {origin.name} is writable, but user {os.geteuid()} cannot write to {origin.path}"
+    return ""
 
 
 def _check_client(origin: Origin, config: Config) -> None:
@@ -144,9 +194,7 @@ def _check_directory(origin: Origin) -> None:
                 f"the origin {origin.name} cannot be read by user {os.geteuid()}: {origin.path}: {error.strerror}"
             ) from None
     else:
-        if origin.writable and not os.access(origin.path, os.W_OK, effective_ids=True):
-            raise ConfigError(
-                f"the origin {origin.name} is writable, but user {os.geteuid()} cannot write to {origin.path}"
-            )
-    if reason := why_no_origin(origin.path):
+        if unwritable := _why_unwritable(origin):
+            raise ConfigError(unwritable)
+    if reason := why_no_origin(origin.path, is_gateway=origin.gateway):
         raise ConfigError(f"the origin {origin.name} cannot be served: {reason}")

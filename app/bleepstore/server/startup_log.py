@@ -120,8 +120,9 @@ def announce(config: Config, binds: Sequence[str]) -> None:
         console = config.server.console_url or _for_browser(urls["console_url"], config)
         _log.info("console.ready", extra={"open": console})
     for origin in config.storage.origins:
-        bucket = {"bucket": origin.attach_as} if origin.attach_as else {}
-        _log.info("origin.configured", extra={"origin": origin.name, "location": origin_location(origin), **bucket})
+        options = {"bucket": origin.attach_as, "writable": origin.writable, "gateway": origin.gateway}
+        given = {name: value for name, value in options.items() if value}
+        _log.info("origin.configured", extra={"origin": origin.name, "location": origin_location(origin), **given})
     if targets := config.notifications.targets:
         _log.info("notifications.targets", extra={"arns": ",".join(each.arn(config.server.region) for each in targets)})
     if config.is_like_minio:

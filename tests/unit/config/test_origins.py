@@ -1,6 +1,7 @@
 """`storage.origins` and `--origin`."""
 
 import json
+import os
 
 import pytest
 
@@ -10,11 +11,15 @@ from bleepstore.config import ConfigError, load_config
 from bleepstore.config.display import shown
 from bleepstore.config.loading import is_in_origin
 from bleepstore.config.minio.data_dir import check_minio_data, why_no_origin
-from bleepstore.config.sources.readers import ORIGIN_FLAGS
-from bleepstore.config.values.origins import ORIGINS_MAX, Origin
+from bleepstore.config.sources.readers import GATEWAY_FLAGS, ORIGIN_FLAGS, WRITABLE_FLAGS
+from bleepstore.config.values.origins import ORIGINS_MAX, Origin, folder_of
+from bleepstore.minio.launch import ServeLaunch
+from bleepstore.origins import startup
+from bleepstore.origins.exclusions import exclusions
 from tests.support.origins import write_files
 
 NAS = {"backend": "directory", "path": "photos"}
+KEY = "one:" + "A" * 43 + "="
 KEYS = {"access_key_id": "key", "secret_access_key": "hush-hush"}
 
 
@@ -120,12 +125,12 @@ def test_an_origin_is_recognised_before_the_secrets_can_be_read(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("format_", "file", "advice"), [(b"fs", "abc/k", "--origin BUCKET="), (b"xl-single", "abc/k/xl.meta", "migrate")]
+    ("format_", "file", "advice"), [(b"fs", "abc/k", "--gateway "), (b"xl-single", "abc/k/xl.meta", "migrate")]
 )
 def test_minios_data_gets_advice_for_its_format(tmp_path, format_, file, advice):
     write_files(tmp_path, {".minio.sys/format.json": b'{"format":"%b"}' % format_, file: b""})
     assert advice in why_no_origin(str(tmp_path))
-    assert (why_no_origin("abc") is None) == (format_ == b"fs")
+    assert (why_no_origin("abc") is None) == (why_no_origin(".", is_gateway=True) is None) == (format_ == b"fs")
     with pytest.raises(ConfigError, match=advice):
         check_minio_data(".")
 
@@ -135,4 +140,71 @@ def test_the_gateway_command_prints_a_valid_configuration(tmp_path, capsys, kind
     assert main(["minio", "gateway", kind, "--address", ":9000"]) == 2
     (line,) = (each for each in capsys.readouterr().err.splitlines() if "storage:" in each)
     (tmp_path / "b.yaml").write_text(line.replace("BUCKET", "abc").replace("URL", "https://s3.example.com"))
-    assert load_config({}, {}, "b.yaml").storage.origins[0].backend == backend
+    (origin,) = load_config({}, {}, "b.yaml").storage.origins
+    assert (origin.backend, origin.writable) == (backend, True)
+
+
+def test_an_origin_is_writable_only_if_its_settings_or_a_flag_say_so(tmp_path):
+    flags = {ORIGIN_FLAGS: "abc=a\0def=d", WRITABLE_FLAGS: "abc\0nas", GATEWAY_FLAGS: "root"}
+    config = load({"nas": NAS, "old": aws()}, flags)
+    assert [each.name for each in config.storage.origins if each.writable] == ["nas", "abc", "gateway"]
+    assert config.storage.gateway == Origin("gateway", "directory", f"{tmp_path}/root", writable=True, gateway=True)
+    assert load({"nas": NAS | {"gateway": True}}).storage.gateway.writable
+    assert not load({"nas": NAS | {"gateway": True, "writable": False}}).storage.gateway.writable
+    (tmp_path / "b.yaml").write_text(as_yaml(shown(config, {})))
+    assert load_config({}, {}, "b.yaml").storage.origins == config.storage.origins
+
+
+@pytest.mark.parametrize(
+    ("origins", "flags", "message"),
+    [
+        ({}, {WRITABLE_FLAGS: "abc"}, "no origin named 'abc'"),
+        ({"old": aws()}, {WRITABLE_FLAGS: "old"}, "set `writable: true`"),
+        ({}, {GATEWAY_FLAGS: "s3://abc"}, "expected a directory"),
+        ({}, {GATEWAY_FLAGS: "a\0b"}, "two origins are named gateway"),
+        ({"nas": NAS | {"gateway": True}}, {GATEWAY_FLAGS: "a"}, "only one origin can be a gateway"),
+        ({"nas": NAS | {"gateway": True, "attach_as": "abc"}}, {}, "cannot be combined"),
+        ({"old": aws() | {"gateway": True, "anonymous": True}}, {}, "cannot be writable"),
+        ({"old": aws(prefix="a") | {"writable": True}}, {}, "must end with a slash"),
+        ({}, {GATEWAY_FLAGS: "a", "server.default_buckets": "abc:versioned"}, "cannot be versioned"),
+        ({}, {GATEWAY_FLAGS: "a", "encryption.by_default": "true", "encryption.keys": KEY}, "never encrypted"),
+        ({}, {GATEWAY_FLAGS: "a", "data_dir": "a/data"}, "overlaps the store's data directory"),
+    ],
+)
+def test_a_mistake_about_writing_is_refused(origins, flags, message):
+    with pytest.raises(ConfigError, match=message):
+        load(origins, flags)
+
+
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        "*.tmp", "private/", "photos/private", "./photos/private/", "/ph*/a/*.tmp", "*/private", "other/private",
+        "/photos", "photos/", "**/a/private", "photos/**/b.tmp", "/**/private", "/ph**/private", "/p**.tmp", "/**.tmp",
+        "**/photos/private", "/**/photos/private", "/ph**s/private", "ph**tmp",
+    ],
+)  # fmt: skip
+def test_what_a_pattern_hides_in_the_root_stays_hidden_in_a_folders_bucket(pattern):
+    folder = folder_of(Origin("nas", "directory", "/mnt", exclude=(pattern,), gateway=True), "photos")
+    assert (folder.name, folder.path, folder.gateway) == ("nas/photos", "/mnt/photos", False)
+    of_root = exclusions((pattern,))
+    for key in ("b.tmp", "a/b.tmp", "private", "private/c", "a/private", "a/private/c", "other"):
+        is_hidden = of_root.matched(f"photos/{key}") or of_root.matched(key)
+        assert bool(exclusions(folder.exclude).matched(key)) == bool(is_hidden), key
+
+
+def test_a_services_folder_extends_the_prefix():
+    assert folder_of(load({"old": aws(prefix="a/") | {"gateway": True}}).storage.gateway, "b").aws.prefix == "a/b/"
+
+
+@pytest.mark.parametrize(("data_dir", "is_prepared"), [("root", False), ("root/data", False), ("data", True)])
+def test_root_never_prepares_a_gateways_directory_for_the_store(data_dir, is_prepared):
+    assert ServeLaunch([], {GATEWAY_FLAGS: "root", "data_dir": data_dir}, None).store_directory()[1] is is_prepared
+
+
+def test_the_check_names_a_folder_that_cannot_be_written(tmp_path, monkeypatch):
+    write_files(tmp_path / "root", {"abc/k": b"", "def/k": b""})
+    config = load({}, {GATEWAY_FLAGS: "root"})
+    monkeypatch.setattr(os, "access", lambda path, *_, **__: not path.endswith("def"))
+    (warning,) = startup.probe(config)
+    assert warning.endswith(f"cannot write to {tmp_path}/root/def")

@@ -104,9 +104,11 @@ def check_minio_data(directory: str | None) -> None:
     raise ConfigError(f"{path} contains MinIO data ({MINIO_DIRECTORY}). Nothing there was changed. {advice}")
 
 
-def why_no_origin(directory: str) -> str | None:
+def why_no_origin(directory: str, *, is_gateway: bool = False) -> str | None:
     """Return the reason, with advice, if a directory has MinIO's own files instead of plain objects."""
     if _is_fs_mode(directory):
+        if is_gateway:  # it never serves MINIO_DIRECTORY, whose name no bucket can have
+            return None
         return f"{directory} has MinIO's settings and keys, in {MINIO_DIRECTORY}. {_plain_files_advice(directory)}"
     if os.path.isdir(os.path.join(directory, MINIO_DIRECTORY)) or _is_erasure_format(directory):
         return (
@@ -129,8 +131,8 @@ def _has_format(directory: str, name: str) -> bool:
 
 def _plain_files_advice(directory: str) -> str:
     return (
-        "MinIO's file system mode has stored the objects as plain files, so you can serve each bucket in place: "
-        f"bleepstore serve --data-dir NEW_DIRECTORY --origin BUCKET={os.path.abspath(directory)}/BUCKET"
+        "MinIO's file system mode has stored the objects as plain files, so you can serve its buckets in place: "
+        f"bleepstore serve --data-dir NEW_DIRECTORY --gateway {os.path.abspath(directory)}"
     )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+from collections.abc import Iterator
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from typing import Any, Final
@@ -90,22 +91,25 @@ def from_gateway_flag(text: str) -> Origin:
 
 def folder_of(gateway: Origin, folder: str) -> Origin:
     """Return the origin of a gateway's bucket. A pattern applies from the root's top, and again from the folder's."""
-    patterns = (*gateway.exclude, *filter(None, (_below(folder, each) for each in gateway.exclude)))
+    patterns = (*gateway.exclude, *(rest for each in gateway.exclude for rest in _below(folder, each)))
     origin = replace(gateway, name=f"{gateway.name}/{folder}", gateway=False, exclude=tuple(dict.fromkeys(patterns)))
     if origin.path:
         return replace(origin, path=os.path.join(origin.path, folder))
     return fill(origin, {f"{origin.backend}.prefix": f"{getattr(origin, origin.backend).prefix}{folder}/"})
 
 
-def _below(folder: str, pattern: str) -> str:
-    """Return what a pattern for the root means in one of its folders, or "" if nothing."""
-    first, _, rest = pattern.removeprefix("./").lstrip("/").partition("/")
-    start, spans, end = first.partition("**")
-    if spans and first != spans and fnmatchcase(folder, f"{start}*") and (rest or pattern.startswith(("/", "./"))):
-        return f"**{end}/{rest}" if rest else f"/**{end}"
-    if not fnmatchcase(folder, first):
-        return ""
-    return f"/{rest or '*'}"
+def _below(folder: str, pattern: str) -> Iterator[str]:
+    """Yield what remains of a pattern for the root, for each way in which its beginning can match a folder."""
+    name = pattern.rstrip("/").removeprefix("./").lstrip("/")
+    pieces, beginning = re.split(r"(\*\*/?|/)", name), ""
+    for index, piece in enumerate(pieces):
+        rest = "".join(pieces[index:]).removeprefix("/") + "/" * pattern.endswith("/")
+        # Only the separators, at the odd places, can match the slash after the folder.
+        if index % 2 and fnmatchcase(folder, beginning if piece == "/" else f"{beginning}*"):
+            yield f"/{rest}"
+        beginning += "" if piece == "**/" else piece
+    if fnmatchcase(folder, beginning):
+        yield "/*"
 
 
 def _origin(name: str, entry: object) -> Origin:

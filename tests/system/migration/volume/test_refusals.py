@@ -48,7 +48,7 @@ def change_format(volume, change):
 
 
 NEVER = {
-    "file system mode": (lambda at: change_format(at, lambda it: it.update(format="fs")), "--origin BUCKET="),
+    "file system mode": (lambda at: change_format(at, lambda it: it.update(format="fs")), "--gateway "),
     "several drives": (lambda at: change_format(at, lambda it: it.update(format="xl")), "bleepstore migrate DIR…"),
     "unknown field": (lambda at: change_format(at, lambda it: it["xl"].update(pools=2)), "unknown field 'pools'"),
     "unknown version": (lambda at: change_format(at, lambda it: it.update(version="2")), "unknown version"),
