@@ -1168,7 +1168,7 @@ paths:
       operationId: ListOrigins
       tags: [Origins]
       summary: ListOrigins
-      description: Lists the attached buckets that are not detached, and the configured origins.
+      description: Lists the attached buckets that are not detached, the configured origins, and the state of a gateway's root.
       x-iam-action: [admin:GetBucketOrigin, admin:SetBucketOrigin]
       parameters:
         - {$ref: '#/components/parameters/After'}
@@ -1213,7 +1213,7 @@ paths:
               additionalProperties: false
               required: [origin]
               properties:
-                origin: {type: string, description: A name from storage.origins.}
+                origin: {type: string, description: "A name from storage.origins, except a gateway's. To change the options of a gateway's bucket, give GATEWAY/FOLDER."}
                 copy: {enum: [never, on-read, all]}
                 scan_every_s: {type: [integer, 'null'], minimum: 0, maximum: 2592000, description: 'Null means automatic, and 0 only on request.'}
       responses:
@@ -1544,7 +1544,7 @@ components:
         workers: {type: array, items: {$ref: '#/components/schemas/Worker'}}
         parts: {type: object, additionalProperties: {$ref: '#/components/schemas/Part'}}
         background: {type: [object, 'null'], description: "The state of each background task (sweep, lifecycle). Null if metrics are disabled.", additionalProperties: {$ref: '#/components/schemas/Task'}}
-        failing_origins: {type: [integer, 'null'], minimum: 0, description: 'Attached buckets with a scan error, a copy error or unreadable objects.'}
+        failing_origins: {type: [integer, 'null'], minimum: 0, description: "Attached buckets with a scan, copy or write error or with unreadable objects, and a gateway's root with an error."}
         tier_problems: {type: [array, 'null'], items: {type: string}, description: 'The kinds of problems that `bleepstore tier status` reports. Null without the tiered backend, or if the metadata cannot be read.'}
         read_only: {type: [string, 'null'], description: 'Why the store refuses changes. Null if it accepts them, or if the metadata cannot be read.'}
         deletes_suspended: {type: [string, 'null'], description: 'Why the sweep and lifecycle rules wait. Null if they do not, or if the metadata cannot be read.'}
@@ -2268,6 +2268,8 @@ components:
         fork_of: {type: string, description: The source of a fork. Other buckets lack these three fields.}
         fork_time: {type: string, format: date-time}
         fork_state: {enum: [unfinished, frozen, writable]}
+        origin: {type: string, description: The origin that the bucket needs. Other buckets lack these two fields.}
+        origin_state: {enum: [read-only, writable, taken-over], description: 'With `writable`, changes go to the origin.'}
 
     Report:
       type: object
@@ -2512,7 +2514,7 @@ components:
     OriginPage:
       type: object
       additionalProperties: false
-      required: [origins, next, configured]
+      required: [origins, next, configured, gateway]
       properties:
         origins: {type: array, items: {$ref: '#/components/schemas/BucketOrigin'}}
         next: {type: [string, 'null']}
@@ -2521,20 +2523,32 @@ components:
           items:
             type: object
             additionalProperties: false
-            required: [name, backend, location]
+            required: [name, backend, location, writable, gateway]
             properties:
               name: {type: string}
               backend: {enum: [directory, aws, gcp, azure]}
               location: {type: string}
+              writable: {type: boolean}
+              gateway: {type: boolean, description: Each folder at its top is a bucket.}
+        gateway:
+          type: [object, 'null']
+          description: What the last look at a gateway's root found. Null without a gateway.
+          additionalProperties: false
+          required: [name, error, skipped, skipped_examples]
+          properties:
+            name: {type: string}
+            error: {type: [string, 'null'], description: 'Why no folder is found, and no bucket can be created or deleted.'}
+            skipped: {type: integer, minimum: 0, description: Folders that are no buckets.}
+            skipped_examples: {$ref: '#/components/schemas/OriginProblems'}
     BucketOrigin:
       type: object
       additionalProperties: false
       required: [bucket, origin, location, state, copy, scan_every_s, suspended, pending, refusal, activity, done, total, last_scan,
         objects, added, changed, removed, skipped, skipped_examples, uncopied, uncopied_bytes, unreadable, scan_error, copy_error,
-        warnings]
+        writable, write_error, kept, warnings]
       properties:
         bucket: {type: string}
-        origin: {type: string}
+        origin: {type: string, description: "GATEWAY/FOLDER for a gateway's bucket."}
         location: {type: string, description: Where the indexed objects are.}
         state: {enum: [indexing, following, taken-over, detached]}
         copy: {enum: [never, on-read, all]}
@@ -2557,6 +2571,9 @@ components:
         unreadable: {$ref: '#/components/schemas/OriginProblems', description: Uncopied objects that the origin does not deliver.}
         scan_error: {type: [string, 'null'], description: Why scans fail or do not run.}
         copy_error: {type: [string, 'null']}
+        writable: {type: boolean, description: "Clients' changes go to the origin. The bucket stays `following`, and cannot be taken over."}
+        write_error: {type: [string, 'null'], description: Why writes to a writable origin fail.}
+        kept: {type: array, maxItems: 10, items: {type: string}, description: Files in the origin that a write displaced just after another program had changed them.}
         warnings: {type: array, items: {type: string}, description: 'For example, that the bucket is public and has hidden files.'}
     OriginProblems:
       type: array

@@ -125,6 +125,7 @@ def _described(bucket: Bucket, usage: dict[str, BucketUsage]) -> dict[str, Any]:
         "max_bytes": used.max_bytes,
         "max_objects": used.max_objects,
         **_as_fork(bucket),
+        **_as_attached(bucket),
     }
 
 
@@ -135,6 +136,14 @@ def _add_noncurrent_bytes(described: list[dict[str, Any]], usage: dict[str, Buck
     sizes = runtime.offload_scan(store.features[NoncurrentSizes].of, store.metadata, usages)
     for each in versioned:
         each["noncurrent_bytes"] = sizes[each["name"]]
+
+
+def _as_attached(bucket: Bucket) -> dict[str, str]:
+    attachment = rules_of(bucket).attachment
+    if attachment is None:
+        return {}
+    state = "read-only" if lookup.write_through(call().store, bucket) is None else "writable"
+    return {"origin": attachment.origin, "origin_state": state if READ_ONLY in bucket.documents else "taken-over"}
 
 
 def _as_fork(bucket: Bucket) -> dict[str, str]:

@@ -64,7 +64,7 @@ def get_status() -> dict[str, Any]:
         "parts": parts,
         "background": _background(),
         "integrity": from_metadata(_integrity),
-        "failing_origins": sum(each.is_failing for each in origins.attached()) if has_metadata else None,
+        "failing_origins": origins.count_failing() if has_metadata else None,
         "tier_problems": from_metadata(_tier_problems) if config.storage.backend == "tiered" else None,
         "read_only": from_metadata(lambda: call().store.mode.refusal(Effect.WRITE) or None),
         "deletes_suspended": from_metadata(lambda: call().store.mode.refusal(Effect.PURGE) or None),

@@ -17,7 +17,7 @@ from bleepstore.domain.config import origins as attachments
 from bleepstore.domain.config.names import ORIGIN
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.types import Bucket
-from bleepstore.origins import commands, report, status
+from bleepstore.origins import commands, gateway_root, report, status
 from bleepstore.s3.access import denials
 
 bp = flask.Blueprint("origins", __name__)
@@ -33,10 +33,17 @@ Accepted = tuple[dict[str, Any], int]
 def list_origins() -> dict[str, Any]:
     paging = Paging.of(call().query(*PAGED))
     configured = [
-        {"name": each.name, "backend": each.backend, "location": origin_location(each)}
+        {
+            "name": each.name,
+            "backend": each.backend,
+            "location": origin_location(each),
+            "writable": each.writable,
+            "gateway": each.gateway,
+        }
         for each in call().server.config.storage.origins
     ]
-    return paging.page("origins", attached(paging.after), _described, "bucket") | {"configured": configured}
+    page = paging.page("origins", attached(paging.after), _described, "bucket")
+    return page | {"configured": configured, "gateway": _gateway()}
 
 
 @bp.get("/buckets/<bucket>/origin")
@@ -88,6 +95,23 @@ def attached(after: str = "") -> Iterable[report.Report]:
     """Describe the attached buckets. If there are none, the code of origins is not imported."""
     store = call().store
     return report.of_store(store, after) if store.metadata.configured(ORIGIN, after, 1) else ()
+
+
+def count_failing() -> int:
+    """Count the attached buckets that have a problem, and a gateway's root if it has one."""
+    return sum(each.is_failing for each in attached()) + bool((root := _gateway()) and root["error"])
+
+
+def _gateway() -> dict[str, Any] | None:
+    if (settings := call().server.config.storage.gateway) is None:
+        return None
+    found = gateway_root.STATE.read(call().store.metadata)
+    return {
+        "name": settings.name,
+        "error": found.error or None,
+        "skipped": found.skipped,
+        "skipped_examples": [each._asdict() for each in found.skipped_examples],
+    }
 
 
 def _submit(name: str, action: status.Action, *known: str) -> Accepted:

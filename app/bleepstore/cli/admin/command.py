@@ -63,7 +63,9 @@ def add_command(top: Commands, text: str) -> None:
     identities.add_roles(group("roles", "Inspect roles. Use IAM to manage them."))
     identities.add_policies(group("policies", "Manage policies, which define what users may do."))
     _add_buckets(group("buckets", "Inspect the buckets of all owners, set their quotas, and rewind or fork them."))
-    origins.add_origins(group("origin", "Serve existing directories and buckets, and take them over."))
+    origins.add_origins(
+        group("origin", "Serve existing directories and buckets, watch a gateway, and take origins over.")
+    )
     add_events(group)
     reports.add_reports(group("reports", "Inspect and run the inventories and analytics exports of buckets."))
     add_replication(group("replication", "Manage remote targets, and follow the replication of buckets."))
@@ -183,7 +185,8 @@ def _add_buckets(add: Add) -> None:
 
 def _list_buckets(client: AdminClient, options: Options) -> None:
     buckets = list(client.all("buckets", prefix=options.prefix))
-    print_rows(buckets, _BUCKET_COLUMNS, options)
+    more = ("origin", "origin_state") if not options.as_json and any("origin" in each for each in buckets) else ()
+    print_rows([dict.fromkeys(more) | each for each in buckets], (*_BUCKET_COLUMNS, *more), options)
     for each in buckets:
         if each.get("fork_state") == "unfinished":
             print(printable(f"warning: {each['name']} is an unfinished fork of {each['fork_of']}."), file=sys.stderr)

@@ -17,9 +17,20 @@ from bleepstore.cli.spellings import DURATION, duration_s
 from bleepstore.observe.terminal import printable
 from bleepstore.util.sizes import binary_size
 
-_COLUMNS: Final = ("bucket", "origin", "state", "copy", "objects", "uncopied_bytes", "last_scan", "problems")
+_COLUMNS: Final = (
+    "bucket",
+    "origin",
+    "state",
+    "writable",
+    "copy",
+    "objects",
+    "uncopied_bytes",
+    "last_scan",
+    "problems",
+)
 _FIELDS: Final = ("origin", "copy", "scan_every_s", "scan", "accept_deletions", "accept_location", "accept_skipped")
-_PROBLEMS: Final = ("scan_error", "copy_error", "unreadable", "skipped")
+_PROBLEMS: Final = ("scan_error", "copy_error", "write_error", "unreadable", "skipped", "kept")
+_OF_OLD_SERVERS: Final[Report] = {"writable": False, "gateway": False, "write_error": None, "kept": ()}
 _HIDDEN_KEYS: Final = (
     "if the origin is MinIO, it does not list a key such as photo/thumb while the object photo exists. The bucket "
     "lacks such keys, so upload them yourself before you delete the origin."
@@ -50,7 +61,7 @@ def add_origins(add: Add) -> None:
     parser.add_argument(
         "--copy",
         choices=("never", "on-read", "all"),
-        help="when to copy objects into the store; default for a new bucket: never",
+        help="when to copy objects into the store; default for a new bucket, and for a writable origin always: never",
     )
     parser.add_argument(
         "--scan-every",
@@ -61,15 +72,16 @@ def add_origins(add: Add) -> None:
         help="the pause between scans, in seconds or as in 5m, or auto; 0: scan only on request; "
         "default for a new bucket: auto",
     )
-    add("list", _list, "List the attached buckets and the configured origins.")
+    add("list", _list, "List the attached buckets, the configured origins and a gateway's skipped folders.")
     named(add("status", _status, "Show a bucket's state, its last scan and any problems.", "BUCKET"), "buckets")
     of_scans = {
         "deletions": "continue even if most of the origin's objects are missing",
-        "location": "continue even if the origin's configured location has changed",
+        "location": "continue even if the origin's configured location has changed, or a writable one lacks its mark",
     }
     parser = waiting("scan", partial(_act, "scan"), "Scan a bucket's origin now.", **of_scans)
     parser.add_argument("--full", action="store_const", const="full", dest="scan", help="also compare headers and tags")
-    text, skipped = "Scan the origin a last time, and make its bucket writable.", "continue without the skipped objects"
+    text = "Scan a read-only origin a last time, and make its bucket writable."
+    skipped = "continue without the skipped objects"
     parser = waiting("take-over", partial(_act, "take-over"), text, **of_scans, skipped=skipped)
     parser.add_argument(
         "--scan", choices=("full", "quick", "none"), help="how thorough the final scan is; default: full"
@@ -82,7 +94,7 @@ def add_origins(add: Add) -> None:
         skipped="do not check for writes to the origin since the take-over",
         deletions="delete the copies of excluded objects",
     )
-    text = "Delete a bucket that has not been taken over. The origin stays as it is."
+    text = "Delete a read-only bucket, or one whose folder has left the gateway. The origin stays as it is."
     waiting("discard", _discard, text, deletions="also delete the objects that have been copied")
 
 
@@ -96,12 +108,21 @@ def _scan_pause_s(text: str) -> int | None:
 
 def _list(client: AdminClient, options: Options) -> None:
     attached = list(client.all("origins"))
-    configured = client.request("GET", "origins", query={"limit": "1"})["configured"]
-    if not prints_json({"origins": attached, "configured": configured}, options):
-        rows = [each | {"problems": [name.replace("_", " ") for name in _PROBLEMS if each[name]]} for each in attached]
-        print(tables.table(rows, _COLUMNS))
-        rows = [each | {"origin": each["name"]} for each in configured]
-        sys.stdout.write(tables.table(rows, ("origin", "backend", "location")))
+    page = client.request("GET", "origins", query={"limit": "1"})
+    configured, root = page["configured"], page.get("gateway")
+    if root and root["error"]:
+        print(f"warning: the gateway {root['name']} fails: {printable(root['error'])}", file=sys.stderr)
+    if prints_json({"origins": attached, "configured": configured, "gateway": root}, options):
+        return
+    rows = [_OF_OLD_SERVERS | each for each in attached]
+    rows = [each | {"problems": [name.replace("_", " ") for name in _PROBLEMS if each[name]]} for each in rows]
+    print(tables.table(rows, _COLUMNS))
+    rows = [_OF_OLD_SERVERS | each | {"origin": each["name"]} for each in configured]
+    sys.stdout.write(tables.table(rows, ("origin", "backend", "writable", "gateway", "location")))
+    if root:
+        _print_problems("skipped_folder", root["skipped_examples"])
+        if more := root["skipped"] - len(root["skipped_examples"]):
+            print(f"The server's log names {more:,} more.")
 
 
 def _status(client: AdminClient, options: Options) -> None:
@@ -181,19 +202,28 @@ def _body(options: Options) -> dict[str, object]:
 def _conclude(report: Report, options: Options) -> None:
     """Print the result of a command, any warnings, and the next step."""
     _print(report, options)
+    report = _OF_OLD_SERVERS | report
     is_running = report["pending"] or report["state"] == "indexing"
     if report["skipped"] and not is_running:
         warning = f"the bucket lacks {report['skipped']:,} of the origin's objects. The server's log names them, or their folders."
         print(f"warning: {warning}", file=sys.stderr)
-    elif report["objects"] == 0 and report["state"] == "following" and not is_running:
+    elif report["objects"] == 0 and report["state"] == "following" and not (is_running or report["writable"]):
         print("warning: the origin is empty. Is its location right, and is it mounted?", file=sys.stderr)
     if report["copy"] == "all" and report["uncopied"] and not is_running:
         print(f"{report['uncopied']:,} objects are not copied yet. {_goes_on(options)}", file=sys.stderr)
     if report["state"] != "following" and not is_running and re.match("s3://.* at http", report["location"]):
         print(f"warning: {_HIDDEN_KEYS}", file=sys.stderr)
     if not options.as_json:
-        text, action = (_goes_on(options), "") if is_running else _NEXT_STEPS[report["state"]]
+        text, action = (_goes_on(options), "") if is_running else _next_step(report)
         print(f"\n{text}{action and _command(options, action)}")
+
+
+def _next_step(report: Report) -> tuple[str, str]:
+    if not report["writable"]:
+        return _NEXT_STEPS[report["state"]]
+    if report["write_error"]:
+        return "Writes fail. Remove the cause, and run: ", "scan"
+    return "The bucket is writable. Clients' changes go to its origin.", ""
 
 
 def _print(report: Report, options: Options) -> None:
@@ -201,7 +231,9 @@ def _print(report: Report, options: Options) -> None:
         print(f"warning: {printable(warning)}", file=sys.stderr)
     if prints_json(report, options):
         return
-    shown = {name: report[name] for name in ("bucket", "origin", "location", "state", "copy")}
+    report = _OF_OLD_SERVERS | report
+    shown = {name: report[name] for name in ("bucket", "origin", "location", "state")}
+    shown |= {"writable": True} if report["writable"] else {"copy": report["copy"]}
     if report["state"] in ("indexing", "following"):
         every_s = report["scan_every_s"]
         shown["scans"] = {None: "automatic", 0: "only on request"}.get(every_s, f"every {every_s} s")
@@ -209,13 +241,19 @@ def _print(report: Report, options: Options) -> None:
     if report["last_scan"]:
         counts = ", ".join(f"{report[name]:,} {name}" for name in ("added", "changed", "removed", "skipped"))
         shown |= {"last_scan": f"{report['last_scan']} ({counts})", "objects": f"{report['objects']:,}"}
-    if report["uncopied"] is not None:
+    if report["uncopied"] is not None and not report["writable"]:
         shown["uncopied"] = f"{report['uncopied']:,} ({binary_size(report['uncopied_bytes'])})"
-    shown |= {name: report[name] for name in ("scan_error", "copy_error")}
+    shown |= {name: report[name] for name in ("scan_error", "copy_error", "write_error")}
     if report["refusal"] != report["scan_error"]:
         shown["last_refusal"] = report["refusal"]
     sys.stdout.write(tables.record(shown))
-    for title, problems in (("skipped", report["skipped_examples"]), ("unreadable", report["unreadable"])):
-        if problems:
-            rows = [each | {title: printable(each["key"])} for each in problems]
-            sys.stdout.write("\n" + tables.table(rows, (title, "reason")))
+    _print_problems("skipped", report["skipped_examples"])
+    _print_problems("unreadable", report["unreadable"])
+    if report["kept"]:
+        sys.stdout.write("\n" + tables.table([{"kept_file": each} for each in report["kept"]], ("kept_file",)))
+
+
+def _print_problems(title: str, problems: list[Report]) -> None:
+    if problems:
+        rows = [each | {title: printable(each["key"])} for each in problems]
+        sys.stdout.write("\n" + tables.table(rows, (title, "reason")))

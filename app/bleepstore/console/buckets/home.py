@@ -7,11 +7,12 @@ from werkzeug import Response
 
 from bleepstore.console import forms, gateway
 from bleepstore.console.buckets.rules import Setting
-from bleepstore.console.context import may, visitor
+from bleepstore.console.context import may, store, visitor
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects import reach
 from bleepstore.console.objects.listing import PAGE_ROWS
 from bleepstore.console.pages import done, render
+from bleepstore.core.hooks import GatewayRoot
 
 bp = flask.Blueprint("home", __name__)
 
@@ -28,6 +29,7 @@ def index() -> str:
         buckets=buckets,
         following=following,
         folders=folders,
+        is_gateway=store().features.get(GatewayRoot) is not None,
         marks=reach.marks_of(names | {bucket for bucket, prefix in folders if not prefix}),
     )
 

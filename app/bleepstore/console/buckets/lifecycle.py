@@ -14,6 +14,7 @@ from bleepstore.console import forms, gateway, xml
 from bleepstore.console.buckets.rules import Setting
 from bleepstore.console.errors import Failure, attempt, reworded
 from bleepstore.console.forms import fingerprint
+from bleepstore.console.objects import reach
 from bleepstore.console.pages import done, render
 from bleepstore.core.lifecycle.preview import NextAction, next_actions
 from bleepstore.domain.config.lifecycle import ID_MAX, Action, Configuration, check
@@ -46,7 +47,8 @@ class Forecast:
 
 @bp.get("/settings/lifecycle")
 def page(bucket: str) -> str:
-    return render("buckets/lifecycle", bucket=bucket, rules=attempt(Setting(bucket, "lifecycle").read))
+    rules = attempt(Setting(bucket, "lifecycle").read)
+    return render("buckets/lifecycle", bucket=bucket, can=reach.in_folder(bucket, ""), rules=rules)
 
 
 @bp.post("/settings/lifecycle/preview")

@@ -7,6 +7,7 @@ from typing import Any, Final
 import flask
 
 from bleepstore.console import forms, gateway
+from bleepstore.console.context import may
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects.listing import PAGE_ROWS
 from bleepstore.console.pages import done, render
@@ -19,7 +20,11 @@ POLL_S: Final = 2
 @bp.get("/origins")
 def index() -> str:
     found = gateway.admin("GET", "origins", query={"after": forms.text("after"), "limit": str(PAGE_ROWS)})
-    return render("origins/index", **found, names={each["name"]: each["name"] for each in found["configured"]})
+    attachable = [each for each in found["configured"] if not each["gateway"]] if may("admin:SetBucketOrigin") else []
+    read_only, writable = (
+        {each["name"]: each["name"] for each in attachable if each["writable"] is wanted} for wanted in (False, True)
+    )
+    return render("origins/index", **found, read_only=read_only, writable=writable)
 
 
 @bp.post("/origins")

@@ -12,6 +12,7 @@ from bleepstore.console.access import anonymous
 from bleepstore.console.context import may
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects import listing, names, reach, sizes, sorting
+from bleepstore.console.objects.address import Address
 from bleepstore.console.pages import done, render
 from bleepstore.domain.names import as_folder
 from bleepstore.domain.types import ListQuery, VersionQuery
@@ -76,7 +77,8 @@ def create_folder(bucket: str) -> flask.Response:
     key, taken = f"{forms.exact('prefix')}{name}/", Failure("This folder already exists.", 409)
     if listing.has_objects(bucket, key):
         raise taken
-    created = attempt(gateway.s3, "PUT", gateway.target(bucket, key), headers={"if-none-match": "*"})
+    address = Address(bucket, key)
+    created = attempt(gateway.s3, "PUT", address.target(), headers=address.enforceable({"if-none-match": "*"}))
     if isinstance(created, Failure):
         raise taken if created.status == 412 else created
     return done(f"Created the folder {name}.")

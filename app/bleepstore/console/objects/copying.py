@@ -24,7 +24,7 @@ def copy(source: Address, destination: Address, described: Mapping[str, str], co
         gateway.s3(
             "PUT",
             destination.target(),
-            headers={**headers, **origin, **condition, "x-amz-metadata-directive": "REPLACE"},
+            headers={**headers, **origin, **destination.enforceable(condition), "x-amz-metadata-directive": "REPLACE"},
         )
         return
     if "x-amz-tagging-count" in described:
@@ -44,7 +44,8 @@ def copy(source: Address, destination: Address, described: Mapping[str, str], co
 
 def complete(address: Address, upload: str, etags: list[str], condition: gateway.Fields) -> None:
     parts = [{"PartNumber": number, "ETag": etag} for number, etag in enumerate(etags, 1)]
-    gateway.s3("POST", address.target(uploadId=upload), xml.build("CompleteMultipartUpload", Part=parts), condition)
+    document = xml.build("CompleteMultipartUpload", Part=parts)
+    gateway.s3("POST", address.target(uploadId=upload), document, address.enforceable(condition))
 
 
 def tags_of(address: Address) -> dict[str, str]:

@@ -19,6 +19,7 @@ from bleepstore.console.access.anonymous import Anonymous
 from bleepstore.console.context import may, might
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import object_lock
+from bleepstore.core.hooks import GatewayRoot
 from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.config.origins import State
 from bleepstore.domain.config.public_access import block_of
@@ -53,6 +54,8 @@ class Reach(NamedTuple):
     forks: bool
     fork: Fork | None  # None unless the bucket is a fork
     is_read_only: bool
+    writes_through: bool  # to a writable origin, which has no renames, versions, locks, rules or quotas
+    is_gateway_folder: bool  # DeleteBucket removes it
     origin_state: State | None  # None unless the bucket needs an origin
     is_outdated: bool  # scans of its origin fail
     has_object_lock: bool
@@ -83,7 +86,8 @@ def in_folder(bucket: str, prefix: str) -> Reach:
         lists = _may(request, "s3:ListBucket", found, prefix)
         paths = set(_named_paths(request, found))
         named = _folders(request, found, paths)
-        is_read_only, fork = READ_ONLY in found.documents, rules_of(found).fork
+        is_read_only, fork = _is_read_only(request, found), rules_of(found).fork
+        root = request.store.features.get(GatewayRoot)
         is_private_fork = fork is not None and block_of(found.documents).blocks_public_policy
 
         def may_change(action: str) -> bool:
@@ -104,6 +108,8 @@ def in_folder(bucket: str, prefix: str) -> Reach:
             forks=may_fork and _origin_state(found) is None,
             fork=fork,
             is_read_only=is_read_only,
+            writes_through=READ_ONLY in found.documents and not is_read_only,
+            is_gateway_folder=root is not None and root.has(found),
             origin_state=_origin_state(found),
             is_outdated=_is_outdated(request, found),
             has_object_lock=object_lock.configuration(found) is not None,
@@ -137,7 +143,7 @@ def marks_of(names: Iterable[str]) -> dict[str, Marks]:
                 found[name] = Marks(
                     may_know and clients.is_public,
                     may_know and bool(clients.bucket_acl),
-                    READ_ONLY in bucket.documents,
+                    _is_read_only(request, bucket),
                     _origin_state(bucket),
                     rules_of(bucket).fork,
                 )
@@ -158,6 +164,10 @@ def everywhere() -> list[tuple[str, str]]:
         return found
 
     return gateway.run("ConsolePermissions", "", "/", view)
+
+
+def _is_read_only(request: S3Request, bucket: Bucket) -> bool:
+    return READ_ONLY in bucket.documents and lookup.write_through(request.store, bucket) is None
 
 
 def _is_outdated(request: S3Request, bucket: Bucket) -> bool:

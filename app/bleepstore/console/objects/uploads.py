@@ -30,12 +30,13 @@ _CONFLICT: Final = {PreconditionFailed.code: _EXISTS}
 def send(bucket: str) -> dict[str, str]:
     """Store a small file, or one part of a large one. Reading `forms` here would consume the body."""
     query = flask.request.args
-    path = Address(bucket, query["key"]).target(uploadId=query.get("upload"), partNumber=query.get("part"))
-    headers = {} if "upload" in query else {**_content_type(), **_condition()}
+    address = Address(bucket, query["key"])
+    path = address.target(uploadId=query.get("upload"), partNumber=query.get("part"))
+    headers = {} if "upload" in query else {**_content_type(), **address.enforceable(_condition())}
     wire = flask.request.environ["bleepstore.body"]
     try:
         if "upload" not in query:
-            _check_name(Address(bucket, query["key"]))
+            _check_name(address)
         with reworded(_CONFLICT):
             return {"etag": gateway.s3("PUT", path, wire, headers).headers["etag"]}
     except Failure as failure:
@@ -44,7 +45,7 @@ def send(bucket: str) -> dict[str, str]:
             pass
         if failure.code == QuotaExceeded.code:
             if "upload" in query:
-                attempt(gateway.s3, "DELETE", Address(bucket, query["key"]).target(uploadId=query["upload"]))
+                attempt(gateway.s3, "DELETE", address.target(uploadId=query["upload"]))
             raise _no_room(failure) from None
         raise
 
