@@ -1,6 +1,6 @@
 # Every value with its default. README.md shows them as a table. Names that are not listed here are rejected.
 
-mode: embedded # embedded: one pod that stores objects on its volume. gateway: objects are in a storage service, and several pods can share a database (metadata.engine). cluster: pods that store objects on their volumes; three or more survive the loss of any one
+mode: embedded # embedded: one pod that stores objects on its volume. gateway: objects are in a storage service under generated names (to keep their keys, see origins), and several pods can share a database (metadata.engine). cluster: pods that store objects on their volumes; three or more survive the loss of any one
 replicas: null # number of pods; by default 1, or 3 for a cluster, which may also begin with 1. Otherwise, more than one requires gateway mode and a shared metadata engine: postgres, raft, redis, dynamodb, firestore or cosmos
 nameOverride: "" # replaces the chart's name in names and labels
 fullnameOverride: "" # replaces RELEASE-bleepstore in the names of all objects
@@ -97,7 +97,7 @@ storage:
     existingSecret: "" # a Secret with a connection string
     connectionStringKey: connection-string
 
-origins: {} # existing data to serve, by name. Each has volume and an optional path, or aws, gcp or azure as in `storage`; and optionally attachAs, anonymous, verifyEtags, tags, exclude and includeBackups
+origins: {} # existing data to serve, by name. Each has volume and an optional path, or aws, gcp or azure as in `storage`; and optionally attachAs, anonymous, verifyEtags, tags, exclude and includeBackups. With writable, clients' changes go to it. With gateway, each of its folders is a writable bucket; that is unrelated to `mode: gateway`
 
 # Applies only in cluster mode. config.storage.erasure chooses the code, which is three copies by default.
 cluster:

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 from bleepstore.core.store import Store
 from bleepstore.observe.metrics.store_collector import Samples, gauge
+from bleepstore.origins.gateway import Gateway
+from bleepstore.origins.gateway_root import STATE
 from bleepstore.origins.report import Report, of_store
 
 if TYPE_CHECKING:
@@ -35,4 +37,18 @@ def origin_gauges(store: Store) -> list[Metric]:
         of_each("uncopied_bytes", "Bytes that only the origin has", lambda each: each.uncopied_bytes),
         of_each("copy_failing", "1 while background copying fails", lambda each: bool(each.copy_error)),
         of_each("unreadable_objects", "Objects that the origin does not deliver", lambda each: len(each.unreadable)),
+        of_each("write_failing", "1 while a writable origin refuses writes", lambda each: bool(each.write_error)),
+        of_each("kept_files", "Other programs' files that writes have displaced", lambda each: len(each.kept)),
+        *_gateway_gauges(store),
+    ]
+
+
+def _gateway_gauges(store: Store) -> list[Metric]:
+    gateway = store.features.get(Gateway)
+    roots = {(gateway.settings.name,): STATE.read(store.metadata)} if gateway else {}
+    failing: Samples = {name: float(bool(each.error)) for name, each in roots.items()}
+    skipped: Samples = {name: each.skipped for name, each in roots.items()}
+    return [
+        gauge("origin_gateway_failing", "1 while a gateway's root is away or cannot be listed", failing, "origin"),
+        gauge("origin_gateway_skipped_folders", "Folders of a gateway that are no buckets", skipped, "origin"),
     ]

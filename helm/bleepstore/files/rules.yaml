@@ -654,6 +654,41 @@ groups:
           summary: BleepStore at {{ or $labels.instance $labels.job }} cannot read objects in the origin of {{ $labels.bucket }}
           description: At least {{ $value }} objects that have no copy here are changed, missing or unreadable there.
           runbook: docs/operate/alerts.md#bleepstoreoriginobjectsareunreadable
+      - alert: BleepStoreOriginWritesFail
+        expr: |-
+          (
+            max without (instance, pod) (bleepstore_origin_write_failing unless on (job, instance) bleepstore:standalone)
+            or bleepstore_origin_write_failing and on (job, instance) bleepstore:standalone
+          ) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ or $labels.instance $labels.job }} cannot write to the origin of {{ $labels.bucket }}
+          description: The bucket has refused writes for 15 minutes.
+          runbook: docs/operate/alerts.md#bleepstoreoriginwritesfail
+      - alert: BleepStoreOriginHasKeptFiles
+        expr: |-
+          (
+            max without (instance, pod) (bleepstore_origin_kept_files unless on (job, instance) bleepstore:standalone)
+            or bleepstore_origin_kept_files and on (job, instance) bleepstore:standalone
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ or $labels.instance $labels.job }} has set files aside in the origin of {{ $labels.bucket }}
+          description: Writes have displaced at least {{ $value }} files that other programs had just changed.
+          runbook: docs/operate/alerts.md#bleepstoreoriginhaskeptfiles
+      - alert: BleepStoreGatewayRootFails
+        expr: |-
+          (
+            max without (instance, pod) (bleepstore_origin_gateway_failing unless on (job, instance) bleepstore:standalone)
+            or bleepstore_origin_gateway_failing and on (job, instance) bleepstore:standalone
+          ) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: BleepStore at {{ or $labels.instance $labels.job }} cannot use the root of the gateway {{ $labels.origin }}
+          description: For 15 minutes, no folder has been found, and no bucket could be created or deleted.
+          runbook: docs/operate/alerts.md#bleepstoregatewayrootfails
       - alert: BleepStoreReportFails
         expr: |-
           (

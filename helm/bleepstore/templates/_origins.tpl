@@ -11,13 +11,15 @@
 {{- end -}}
 {{- $kind := first $kinds -}}
 {{- $entry := dict -}}{{- $volume := dict -}}{{- $mountPath := "" -}}
-{{- range $key, $value := pick $origin "attachAs" "anonymous" "verifyEtags" "tags" "exclude" "includeBackups" -}}
+{{- range $key, $value := pick $origin "attachAs" "anonymous" "verifyEtags" "tags" "exclude" "includeBackups" "gateway" -}}
 {{- $_ := set $entry (snakecase $key) $value -}}
 {{- end -}}
+{{- $isWritable := dig "writable" (default false $origin.gateway) $origin -}}
+{{- if or $isWritable $origin.gateway -}}{{- $_ := set $entry "writable" $isWritable -}}{{- end -}}
 {{- if eq $kind "volume" -}}
 {{- $volume = deepCopy $origin.volume -}}
 {{- /* The kubelet applies fsGroup even to a read-only mount, unless its source is read-only or a hostPath. */ -}}
-{{- range omit $volume "hostPath" -}}{{- $_ := set . "readOnly" true -}}{{- end -}}
+{{- range omit $volume "hostPath" -}}{{- $_ := set . "readOnly" (not $isWritable) -}}{{- end -}}
 {{- /* `path` is not a subPath, because the kubelet would create a missing one. */ -}}
 {{- $mountPath = printf "/origins/%s" $name -}}
 {{- $_ := merge $entry (dict "backend" "directory" "path" (printf "%s/%s" $mountPath (default "" $origin.path) | clean)) -}}
@@ -41,7 +43,7 @@
 {{- end -}}
 {{- if $volume -}}
 {{- $volumes = append $volumes (set $volume "name" (printf "origin-%s" $id)) -}}
-{{- $mounts = append $mounts (dict "name" $volume.name "mountPath" $mountPath "readOnly" true) -}}
+{{- $mounts = append $mounts (dict "name" $volume.name "mountPath" $mountPath "readOnly" (not (and $isWritable (eq $kind "volume")))) -}}
 {{- end -}}
 {{- $_ := set $settings $name $entry -}}
 {{- end -}}
@@ -58,12 +60,27 @@
 
 {{- define "bleepstore.checkOrigins" -}}
 {{- $isClosed := and .Values.networkPolicy.enabled (not (include "bleepstore.usesServices" .)) (not .Values.networkPolicy.egress) -}}
+{{- $gateway := "" -}}
 {{- range $name, $entry := (include "bleepstore.origins" . | fromJson).settings -}}
+{{- if $entry.gateway -}}
+{{- if $gateway -}}{{- fail (printf "origins: only one origin can be a gateway, not %s and %s" $gateway $name) -}}{{- end -}}
+{{- if $entry.attach_as -}}{{- fail (printf "origins.%s: gateway and attachAs cannot be combined, because each folder is a bucket" $name) -}}{{- end -}}
+{{- $gateway = $name -}}
+{{- end -}}
+{{- if $entry.writable -}}
+{{- if and $entry.path (or (include "bleepstore.isCluster" $) (include "bleepstore.isShared" $)) -}}
+{{- fail (printf "origins.%s: only a single pod can write to a volume, not a cluster or pods that share a database. Use `mode: embedded`, or `writable: false`" $name) -}}
+{{- end -}}
+{{- if $entry.anonymous -}}{{- fail (printf "origins.%s: an anonymous origin cannot be writable. Give credentials, or set `writable: false`" $name) -}}{{- end -}}
+{{- if eq (toString ($.Values.config.encryption).by_default) "true" -}}
+{{- fail (printf "config.encryption.by_default: the origin %s is writable, and its objects are never encrypted. Remove one of the two values" $name) -}}
+{{- end -}}
+{{- end -}}
 {{- if and $isClosed (not $entry.path) -}}
 {{- fail (printf "origins.%s: networkPolicy prevents the server from reaching this origin. Allow its address and DNS in networkPolicy.egress" $name) -}}
 {{- end -}}
 {{- range $.Values.buckets -}}
-{{- if and (eq (toString .name) (default "" $entry.attach_as)) (or .versioning .objectlocking) -}}
+{{- if and (or (eq (toString .name) (default "" $entry.attach_as)) (and $entry.gateway $entry.writable)) (or .versioning .objectlocking) -}}
 {{- fail (printf "buckets: %s follows the origin %s, so it cannot be versioned or locked from the start" .name $name) -}}
 {{- end -}}
 {{- end -}}

@@ -171,6 +171,7 @@ def test_gauges_show_each_kind_of_failure(server, admin, nas):
     found = gauges(admin)
     assert found.pop("last_scan_timestamp_seconds") > 0
     healthy = dict.fromkeys(("scan_failing", "copy_failing", "skipped_objects", "unreadable_objects"), 0)
+    healthy |= {"write_failing": 0, "kept_files": 0}
     assert found == {"state": "following", "objects": 2, "uncopied_objects": 2, "uncopied_bytes": 11, **healthy}
     away = nas.rename(nas.with_name("away"))
     assert photos.refusal("scan")

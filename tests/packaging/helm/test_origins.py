@@ -1,15 +1,19 @@
 """The value `origins`."""
 
+import json
+
 import pytest
 import requests
 
 from bleepstore.config import load_config
 from tests.packaging.helm.charts import MAJORS, VALUES, Refused, pod_specs, rendered, with_values
 from tests.packaging.helm.conftest import boxed
+from tests.packaging.helm.installed import notes
 from tests.support.origins import write_files
 from tests.support.waiting import wait_until
 
 AWS = {"aws": {"bucket": "abc"}}
+GATEWAY = {"volume": {"persistentVolumeClaim": {"claimName": "files"}}, "gateway": True}
 
 
 @pytest.mark.parametrize("major", MAJORS)
@@ -20,7 +24,8 @@ def test_only_servers_get_the_volumes_and_even_their_sources_are_read_only(major
     assert (claim["persistentVolumeClaim"]["readOnly"], nfs["nfs"]["readOnly"]) == (True, True)
     assert {"name": nfs["name"], "mountPath": "/origins/scans", "readOnly": True} in chart.container["volumeMounts"]
     assert chart.config["storage"]["origins"]["scans"]["path"] == "/origins/scans/scans"
-    assert [spec for _, spec in pod_specs(chart.manifests) if "origin-" in str(spec)] == [chart.pod]
+    for volume in (claim, nfs):
+        assert [spec for _, spec in pod_specs(chart.manifests) if volume in spec.get("volumes", ())] == [chart.pod]
 
 
 def test_credentials_come_from_secrets(tmp_path, secrets):
@@ -37,6 +42,63 @@ def test_credentials_come_from_secrets(tmp_path, secrets):
     assert (aws.aws.access_key_id, aws.aws.secret_access_key, aws.verify_etags) == ("aws-key", "aws-secret", False)
     assert azure.azure.connection_string == secrets["bobs"]["key"]
     assert (tmp_path / gcp.gcp.credentials_file).read_text() == secrets["gcp-account"]["credentials.json"]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("more", "is_writable"),
+    [
+        ({}, True),
+        ({"writable": False}, False),
+        ({"gateway": False, "writable": True}, True),
+        ({"gateway": False}, False),
+    ],
+)
+def test_a_volume_is_mounted_for_writing_only_if_its_origin_is_writable(more, is_writable):
+    google = {"gcp": {"bucket": "abc", "existingSecret": "account"}, "writable": True}
+    chart = with_values(4, {"origins": {"files": GATEWAY | more, "google": google}})
+    mounts = {each["mountPath"]: each.get("readOnly") for each in chart.container["volumeMounts"]}
+    (claim,) = (each for each in chart.pod["volumes"] if "files" in str(each.get("persistentVolumeClaim")))
+    assert mounts["/origins/files"] is claim["persistentVolumeClaim"]["readOnly"] is (not is_writable)
+    assert mounts["/etc/bleepstore/origins/google"]
+    origins = load_config(
+        {}, {"BLEEPSTORE_STORAGE_ORIGINS": json.dumps({"files": chart.config["storage"]["origins"]["files"]})}
+    ).storage.origins
+    assert (origins[0].writable, origins[0].gateway) == (is_writable, more.get("gateway", True))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("values", ["gateway-shared", "cluster"])
+def test_several_pods_can_write_to_a_service_but_not_to_a_volume(values):
+    flags = "--set=networkPolicy.enabled=false", "--set=buckets=null"
+    rendered(4, values, *flags, f"--set-json=origins.a={json.dumps(AWS | {'gateway': True})}")
+    with pytest.raises(Refused, match="only a single pod"):
+        rendered(4, values, *flags, f"--set-json=origins.a={json.dumps(GATEWAY)}")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("origins", "more", "message"),
+    [
+        ({"a": GATEWAY, "b": GATEWAY}, {}, "only one origin"),
+        ({"a": GATEWAY | {"attachAs": "abc"}}, {}, "cannot be combined"),
+        ({"a": AWS | {"writable": True, "anonymous": True}}, {}, "cannot be writable"),
+        ({"a": GATEWAY}, {"buckets": [{"name": "abc", "objectlocking": True}]}, "versioned or locked"),
+        ({"a": GATEWAY}, {"config": {"encryption": {"by_default": True}}}, "never encrypted"),
+    ],
+)
+def test_what_a_writable_origin_cannot_do_is_refused(origins, more, message):
+    with pytest.raises(Refused, match=message):
+        with_values(4, {"origins": origins, **more})
+
+
+@pytest.mark.full
+def test_the_notes_warn_that_kubernetes_may_change_the_group_of_a_writable_claim():
+    flag = f"--set-json=origins.files={json.dumps(GATEWAY)}"
+    assert "all files of this origin to the group 10001" in notes(4, None, flag)
+    text = notes(4, None, flag, "--set=podSecurityContext.fsGroup=null")
+    assert "each of whose folders is a bucket" in text
+    assert "all files" not in text
 
 
 def test_a_managed_identity_gets_its_label():

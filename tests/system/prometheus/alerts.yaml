@@ -400,6 +400,27 @@ BleepStoreOriginObjectsAreUnreadable:
     origin_unreadable_objects{bucket="photos"}: 0x28 1x10
   silent:
     origin_unreadable_objects{bucket="photos"}: 1x10 0x30
+BleepStoreOriginWritesFail:
+  about: store
+  at: 30
+  fires:
+    origin_write_failing{bucket="photos"}: 0x10 1x30
+  silent:
+    origin_write_failing{bucket="photos"}: 0x20 1x10 0x10
+BleepStoreOriginHasKeptFiles:
+  about: store
+  at: 30
+  fires:
+    origin_kept_files{bucket="photos"}: 0x28 1x10
+  silent:
+    origin_kept_files{bucket="photos"}: 1x10 0x30
+BleepStoreGatewayRootFails:
+  about: store
+  at: 30
+  fires:
+    origin_gateway_failing{origin="gateway"}: 0x10 1x30
+  silent:
+    origin_gateway_failing{origin="gateway"}: 0x20 1x10 0x10
 BleepStoreReportFails:
   about: store
   at: 80

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -16,7 +17,7 @@ from tests.support.cluster import Cluster
 from tests.support.components import require_prometheus, require_python
 from tests.support.fault_proxy import FaultProxy
 from tests.support.gateways import BUCKET, aws_environment
-from tests.support.origins import write_files
+from tests.support.origins import writable, write_files
 from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 from tests.system.prometheus.load import Load
@@ -45,8 +46,8 @@ def scene(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Scene]:
 def running_scene(directory: Path) -> Iterator[Scene]:
     """Start the servers, Prometheus and the load.
 
-    `embedded` has two workers, a separate metrics port that requires a token, a low connection limit, a queue and
-    an origin.
+    `embedded` has two workers, a separate metrics port that requires a token, a low connection limit, a queue,
+    an origin and a gateway's root.
     """
     require_prometheus()
     require_python("boto3")
@@ -58,8 +59,10 @@ def running_scene(directory: Path) -> Iterator[Scene]:
         broker = stack.enter_context(RedisStreams.running(directory))
         queue = ("--queue.enabled", "true", "--queue.redis.url", broker.url)
         origin = ("--origin", f"attached={write_files(directory / 'origin', {'a.txt': b'a'})}")
-        backup = ("--backup.repository", str(directory / "backups"))
-        embedded = RunningServer(directory / "embedded", (*guarded, *small, *queue, *origin, *backup), workers=2)
+        root = writable(directory / "root", gateway=True) | {"writable": False}  # so that new buckets are ordinary
+        flags = (*guarded, *small, *queue, *origin, "--backup.repository", str(directory / "backups"))
+        environ = {"BLEEPSTORE_STORAGE_ORIGINS": json.dumps({"root": root})}
+        embedded = RunningServer(directory / "embedded", flags, workers=2, environ=environ)
         upstream = RunningServer(directory / "upstream")
         for server in (embedded, upstream):
             stack.callback(server.kill9)

@@ -44,9 +44,9 @@ def test_each_alert_has_a_severity_annotations_and_a_runbook_section(alert: dict
     assert len(section) > 200, f"docs/operate/alerts.md says too little of {alert['alert']}"
     used = set(re.findall(r"\$labels\.(\w+)", str(alert["annotations"]).replace("or $labels.instance", "")))
     dropped = set(",".join(re.findall(r"without \(([^)]*)\)", alert["expr"])).replace(" ", "").split(","))
-    assert used <= {"job", "instance", "pod", "disk", "backend", "node", "consumer", "bucket", "kind"} - dropped, (
-        "a label that the alert does not have"
-    )
+    assert (
+        used <= {"job", "instance", "pod", "disk", "backend", "node", "consumer", "bucket", "kind", "origin"} - dropped
+    ), "a label that the alert does not have"
 
 
 def test_runbook_lists_exactly_the_defined_alerts() -> None:
