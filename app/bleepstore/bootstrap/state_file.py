@@ -21,8 +21,8 @@ from pathlib import Path
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.admin.state_file import managed_keys, plan, seeds
-from bleepstore.admin.state_file.workspace import Workspace, unrecorded
+from bleepstore.admin.state_file import managed_keys, origins, plan, seeds
+from bleepstore.admin.state_file.workspace import DeclaredOrigins, Workspace, unrecorded
 from bleepstore.bootstrap.declared_state import DeclaredState
 from bleepstore.bootstrap.late_buckets import create_once_read
 from bleepstore.config import ConfigError
@@ -30,6 +30,7 @@ from bleepstore.config.state_file.file import StateFile
 from bleepstore.config.state_file.schema import Entry, State
 from bleepstore.config.values.buckets import DefaultBucket
 from bleepstore.core.buckets import defaults
+from bleepstore.core.buckets.crud import BucketSpec
 from bleepstore.core.feature import Feature, Start, Worker
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
@@ -82,7 +83,11 @@ def problems_in(file: StateFile, store: Store, default_buckets: Sequence[Default
     """Return what would keep a server from applying the file, and change nothing."""
     space = Workspace(store, _ACTOR, unrecorded)
     with space.rehearsal(()) if default_buckets else nullcontext(space) as base:
-        defaults.ensure(base.store, default_buckets, base.identities.root.id)  # the file may refer to them
+        root_id, gateway = base.identities.root.id, store.features[DeclaredOrigins].gateway
+        for each in default_buckets if gateway and gateway.writable else ():
+            with suppress(S3Error):  # it exists
+                origins.create(base, BucketSpec(each.name, root_id))
+        defaults.ensure(base.store, default_buckets, root_id)  # the file may refer to them
         return plan.apply(base, file.state, is_dry=True).problems
 
 

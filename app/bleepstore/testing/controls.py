@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
 from bleepstore import runtime
@@ -9,7 +10,7 @@ from bleepstore.auth.sigv4 import Authenticator
 from bleepstore.bootstrap.store_factory import ensure_default_buckets, root
 from bleepstore.config import Config
 from bleepstore.config.state_file import file
-from bleepstore.core import iterate
+from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import crud, object_lock
 from bleepstore.core.buckets.defaults import StartupOrigins
 from bleepstore.core.buckets.origin_rules import attached_buckets
@@ -19,12 +20,13 @@ from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import LIFECYCLE, REPLICATION
 from bleepstore.domain.config.origins import State
+from bleepstore.domain.errors import BucketNotEmpty
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.names import new_op_id
-from bleepstore.domain.types import Removal
+from bleepstore.domain.types import Removal, Version
 from bleepstore.metadata import properties
 from bleepstore.metadata.features.identities import IdentityEdit
-from bleepstore.origins import status
+from bleepstore.origins import commands, status
 from bleepstore.testing.faults import FaultyPipeline, Injection
 from bleepstore.testing.signatures import AnyDateAuthenticator
 
@@ -85,7 +87,10 @@ class Controls:
             runtime.sleep(INDEX_POLL_S)
 
     def create_bucket(self, name: str) -> None:
+        is_new = commands.find_bucket(self._store, name) is None
         crud.create_bucket(self._store, crud.BucketSpec(name, root(self._config).id))
+        if is_new:
+            self._pipeline.created.add(self._store.metadata.bucket(name).id)
 
     def inject(self, *arguments: Any) -> int:
         self._injections.append(Injection(*arguments))
@@ -124,7 +129,8 @@ class Controls:
         written = self._pipeline.written
         changed = set(self._declared) if written & self._having(REPLICATION) else self._declared & written
         for name in self._buckets() - (buckets - changed):
-            self._destroy(name)
+            if not self._remove_folder(name):
+                self._destroy(name)
         if changed:
             self.restore()
         now = self._identities()
@@ -148,14 +154,27 @@ class Controls:
         read = self._store.metadata.identities
         return {(kind, name): text for kind in Kind for name, text in read(kind, "", ENTRIES_MAX)}
 
+    def _remove_folder(self, name: str) -> bool:
+        """Delete a gateway's bucket with its folder, if a test has made that. Other folders' files are not the test's."""
+        store, bucket = self._store, self._store.metadata.bucket(name)
+        if bucket.id in self._pipeline.created and (writes := lookup.write_through(store, bucket)):
+            for each in reversed(list(iterate.versions_of(store.metadata, name))):  # a folder's key follows its files
+                writes.remove_all([(self._removal(each), None, new_op_id())])
+            with suppress(BucketNotEmpty):
+                crud.delete_for_client(store, bucket)
+                return True
+        return False
+
     def _destroy(self, bucket: str) -> None:
         crud.make_ordinary(self._store.metadata, bucket)
         for each in list(iterate.versions_of(self._store.metadata, bucket)):
             if each.lock is not None and each.lock.legal_hold:
                 object_lock.put_legal_hold(self._store, each, is_on=False)
-            removal = Removal(
-                bucket=bucket, key=each.key, version_id=each.version_id, marker_id="", owner_id="",
-                created_ms=self.now_ms(), date_ms=END_OF_TIME_MS,
-            )  # fmt: skip
-            self._store.metadata.remove(removal, None, new_op_id())
+            self._store.metadata.remove(self._removal(each), None, new_op_id())
         crud.delete_bucket(self._store, bucket)
+
+    def _removal(self, version: Version) -> Removal:
+        return Removal(
+            bucket=version.bucket, key=version.key, version_id=version.version_id, marker_id="", owner_id="",
+            created_ms=self.now_ms(), date_ms=END_OF_TIME_MS,
+        )  # fmt: skip

@@ -10,8 +10,10 @@ from typing import Any, Final
 
 from bleepstore import runtime
 from bleepstore.config.kinds import nearest
+from bleepstore.core.hooks import GatewayRoot
 from bleepstore.domain import errors
 from bleepstore.domain.errors import S3Error
+from bleepstore.origins.commands import find_bucket
 from bleepstore.s3.outcome import Outcome
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import S3Response
@@ -55,12 +57,16 @@ class Injection:
 
 
 class FaultyPipeline(Pipeline):
-    """A pipeline that injects faults. `written` names the buckets that requests may have changed."""
+    """A pipeline that injects faults. `written` names the buckets that requests may have changed.
+
+    `created` has the ids of the buckets whose folders CreateBucket has made in a gateway.
+    """
 
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
         self.injections: list[Injection] = []
         self.written: set[str] = set()
+        self.created: set[int] = set()
 
     def look_up(self, routed: Routed) -> None:
         """A delayed request must see the object as it is after the delay."""
@@ -77,10 +83,21 @@ class FaultyPipeline(Pipeline):
                 while not incoming.wire.awaits_continue and incoming.wire.receive(DRAINED_BYTES):
                     pass
                 raise _errors()[str(fault.error)]
+        is_creation = self._is_creation(incoming)
         response = super()._dispatch(incoming, outcome, routed, page)
+        if is_creation and response.status == 200:
+            self.created.add(self._store.metadata.bucket(outcome.bucket).id)
         if incoming.method not in ("GET", "HEAD"):
             self.written.add(outcome.bucket)
         return response if fault is None or fault.cut_after is None else _cut(response, fault.cut_after)
+
+    def _is_creation(self, incoming: Incoming) -> bool:
+        """Only CreateBucket can succeed with a bucket that does not exist."""
+        if incoming.method == "PUT" and self._store.features.get(GatewayRoot) is not None:
+            with suppress(S3Error):
+                name = self.parse(incoming)[0].bucket
+                return bool(name and find_bucket(self._store, name) is None)
+        return False
 
     def _fault_for(self, incoming: Incoming, routed: Routed | None) -> Injection | None:
         with suppress(S3Error):  # the pipeline reports what is wrong with the request

@@ -19,7 +19,6 @@ from bleepstore.config.state_file.bucket_settings import SETTINGS, SMALL_OBJECTS
 from bleepstore.config.state_file.schema import Entry, Invalid, Location
 from bleepstore.core import iterate
 from bleepstore.core.buckets import crud, policy, public_access, quotas
-from bleepstore.core.buckets.defaults import StartupOrigins
 from bleepstore.core.encryption.selection import configuration as own_encryption
 from bleepstore.core.identities import bindings
 from bleepstore.domain.config.names import RECOVERED
@@ -60,11 +59,7 @@ def _create(space: Workspace, name: str, entry: Entry) -> None:
     if (owner := owners.get(entry.get("owner", ROOT))) is None:
         raise InvalidState(f"the owner {entry['owner']} is not a user of the server's configuration")
     spec = crud.BucketSpec(name, owner.id, entry.get("location"))
-    # A cluster may not have attached its buckets yet. The options follow later, when the encryption has been set.
-    if origin := space.store.features[StartupOrigins].get(name) or (entry.get("origin") or {}).get("name"):
-        origins.attach(space, spec, {"name": origin})
-    else:
-        crud.create_bucket(space.store, spec)
+    origins.create(space, spec, (entry.get("origin") or {}).get("name", ""))
     space.identities.log(space.by, "CreateBucket", f"bucket/{name}")
 
 

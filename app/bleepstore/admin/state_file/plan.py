@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
-from bleepstore.admin.state_file import keys
+from bleepstore.admin.state_file import keys, origins
 from bleepstore.admin.state_file.buckets import BUCKETS, destinations, has_objects
 from bleepstore.admin.state_file.catalogue import describe
 from bleepstore.admin.state_file.order import Order, Phase
@@ -112,7 +112,7 @@ def _paused_expiry(effects: list[_Effect]) -> Iterator[_Effect]:
 def _removals(space: Workspace, state: State, result: Result) -> Iterator[Step]:
     needed = destinations(space, state["buckets"]) if "buckets" in state else set()
     for step in paced(removals(space, state)):
-        if step.section is BUCKETS and BUCKETS.fields["origin"].read(space, step.name):
+        if step.section is BUCKETS and origins.is_attached(space, step.name):
             result.changes.append(Change("bucket", step.name, "kept, because it has an origin"))
         elif step.section is BUCKETS and has_objects(space, step.name):
             result.changes.append(Change("bucket", step.name, "kept, because it has objects"))

@@ -6,20 +6,26 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from typing import NamedTuple, Self
 from urllib.parse import quote, urlencode
 
 from bleepstore.auth.disabled import DisabledAuthenticator
+from bleepstore.config import Config
+from bleepstore.config.values.origins import Origin
 from bleepstore.core.feed.state import FeedState
 from bleepstore.core.hooks import Confirmation, GatewayRoot, NodeUpgrades
 from bleepstore.core.identities.directory import Identities
 from bleepstore.core.iterate import bucket_names
 from bleepstore.core.store import Store
 from bleepstore.core.task_runner import TaskRunner
+from bleepstore.domain.config.names import ORIGIN_WRITES
+from bleepstore.domain.config.origins import Writes
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.identities import Actor, Kind
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.principals import Principal
 from bleepstore.domain.quotas import Limits
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import NewBucket
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import MetadataStore
@@ -39,6 +45,17 @@ Pairs = Sequence[tuple[str, str]]
 
 def unrecorded(*_: object, **__: object) -> None:
     """Log nothing."""
+
+
+class DeclaredOrigins(NamedTuple):
+    """What a rehearsal knows about origins. It comes from the settings alone."""
+
+    gateway: Origin | None
+    writable: frozenset[str]
+
+    @classmethod
+    def from_config(cls, config: Config) -> Self:
+        return cls(config.storage.gateway, frozenset(each.name for each in config.storage.origins if each.writable))
 
 
 @dataclass
@@ -72,7 +89,7 @@ class Workspace:
         store = self.store
         with closing(MemoryStore()) as copy:
             copy.open()
-            _copy_settings(store.metadata, copy)
+            _copy_settings(store.metadata, copy, store.features[DeclaredOrigins])
             for name in paced(users):
                 if user := self.identities.user(name):
                     quota = store.metadata.user_quota(user.id)
@@ -97,7 +114,14 @@ class Workspace:
         return Pipeline(router, DisabledAuthenticator(caller), self.store, Settings(enforces_access=False), self.record)
 
 
-def _copy_settings(metadata: MetadataStore, copy: MetadataStore) -> None:
+def anticipate_scan(copy: MetadataStore, name: str, origins: DeclaredOrigins) -> None:
+    """Make a rehearsed bucket refuse at once what it will refuse after the first scan of its writable origin."""
+    attachment = rules_of(copy.bucket(name)).attachment
+    if attachment and attachment.origin.partition("/")[0] in origins.writable:
+        copy.put_document(name, ORIGIN_WRITES, Writes().dump(), new_op_id())
+
+
+def _copy_settings(metadata: MetadataStore, copy: MetadataStore, origins: DeclaredOrigins) -> None:
     for each in properties.kept_by(Transfer.REHEARSAL):
         if text := each.read(metadata):
             each.offer(copy, text)
@@ -115,3 +139,4 @@ def _copy_settings(metadata: MetadataStore, copy: MetadataStore) -> None:
                 versioning=old.versioning,
             )  # fmt: skip
             copy.create_bucket(new, new_op_id())
+            anticipate_scan(copy, name, origins)

@@ -66,7 +66,9 @@ class StateFile:
             try:
                 if key == "seed":
                     if entry.get("origin"):
-                        raise ValueError("a bucket that follows an origin is read-only; give either seed or origin")
+                        raise ValueError(
+                            "a bucket with an origin gets its objects from there; give either seed or origin"
+                        )
                     self.seeds[entry["name"]] = dict(sorted(_seeds_in(path)))
                 elif key in CERTIFICATES:
                     entry[key] = str(path)
