@@ -14,7 +14,6 @@ from typing import Any
 
 import pytest
 
-from tests.conftest import StartServer
 from tests.support.servers import RunningServer
 
 VARIABLE = "BLEEPSTORE_TEST_GATEWAY"
@@ -41,7 +40,7 @@ def runs_there(fixtures: Collection[str]) -> bool:
     return "endpoint" in fixtures and not {"start_server", "shared_server", "encrypting"}.intersection(fixtures)
 
 
-def sharing(share: StartServer, new_folder: Callable[[], Path]) -> StartServer:
+def sharing(share: Callable[..., RunningServer], new_folder: Callable[[], Path]) -> Callable[..., RunningServer]:
     """Return a replacement for the fixture `shared_server`, which gives each of its servers a root."""
     roots: dict[str, Path] = {}
 
