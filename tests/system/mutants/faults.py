@@ -410,6 +410,12 @@ def scans_take_no_lock() -> None:
 
 def readers_take_no_lock() -> None:
     """Index a changed file, and read it again, while its writer may be about to commit."""
+    _put(origin_access, marks=SimpleNamespace(is_guarded=lambda *_: False))
+    retries_take_no_lock()
+
+
+def retries_take_no_lock() -> None:
+    """Let writers replace an object while a reader tries again."""
 
     def download_again(request: Any) -> Any:
         return retry(
@@ -418,7 +424,6 @@ def readers_take_no_lock() -> None:
             reading.ORIGIN_PAUSES_S,
         )
 
-    _put(origin_access, marks=SimpleNamespace(is_guarded=lambda *_: False))
     _put(reading, _download_again=download_again)
 
 
@@ -488,6 +493,7 @@ FAULTS: dict[str, Callable[[], None]] = {
         displaced_files_are_not_compared,
         scans_take_no_lock,
         readers_take_no_lock,
+        retries_take_no_lock,
         marks_are_not_checked,
         origins_files_are_not_synced,
         origins_folders_are_not_synced,

@@ -33,3 +33,9 @@ def test_gateway_without_a_safeguard_is_detected(
         pytest.raises(AssertionError, match=f"^{complaint}"),
     ):
         check(site)
+
+
+def test_reader_that_tries_again_without_the_lock_is_detected(start_mutant: StartMutant, tmp_path: Path) -> None:
+    start = partial(start_mutant, "retries_take_no_lock")
+    with pytest.raises(AssertionError, match="^the writers have starved the reader"):
+        checks.check_read_of_a_key_that_is_always_rewritten(start, tmp_path, LONG_PATIENCE_S)

@@ -1,4 +1,4 @@
-"""Races in a gateway to a directory. A gate stops the server at a system call, so each race happens every time."""
+"""Races in a gateway. A gate stops the server at a system call, or a proxy at a request, so each happens every time."""
 
 from __future__ import annotations
 
@@ -10,8 +10,10 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
+from tests.api.origins.services import new_bucket, started
 from tests.support.commands import administered
-from tests.support.origins import Attached, files_in, write_files
+from tests.support.fault_proxy import ALWAYS, Exchange, Fault, passing
+from tests.support.origins import Attached, files_in, with_origins, write_files
 from tests.support.servers import RunningServer
 from tests.support.waiting import wait_until
 from tests.system.power.gate import HOLD, PASS, Call, Gate
@@ -80,6 +82,27 @@ def check_read_during_a_write(site: Site, wait_s: float) -> None:
     assert (found["Body"].read(), found["Metadata"]) == (b"new bytes", {"of": "new"}), (
         "the headers are not the object's"
     )
+
+
+def check_read_of_a_key_that_is_always_rewritten(
+    start: Callable[..., RunningServer], folder: Path, wait_s: float
+) -> None:
+    """Each request for the bytes reaches the service only after another PUT of the key, or after `wait_s`."""
+    with started("bleepstore", folder) as service, ThreadPoolExecutor(1) as writer:
+        origin, writes = new_bucket("bleepstore", service), []
+
+        def write_first(exchange: Exchange) -> None:
+            writes.append(writer.submit(bucket.put, "key", b"%d" % len(writes)))
+            wait(writes, wait_s)
+            passing(exchange)
+
+        with origin.proxy:
+            server = start(environ=with_origins(old=origin.origin({"writable": True})))
+            bucket = Attached(server, BUCKET).attach("old")
+            bucket.put("key", b"first")
+            origin.proxy.add(Fault(write_first, "GET", ("/key",), times=ALWAYS))
+            assert not _code_of(bucket.s3.get_object), "the writers have starved the reader"
+            assert all(each.result() for each in writes)
 
 
 def check_folder_without_its_mark(site: Site) -> None:

@@ -38,5 +38,9 @@ def test_a_reader_waits_for_the_row_of_a_write(site: checks.Site) -> None:
     checks.check_read_during_a_write(site, WAIT_S)
 
 
+def test_writers_cannot_starve_a_reader(start_server: StartServer, tmp_path: Path) -> None:
+    checks.check_read_of_a_key_that_is_always_rewritten(start_server, tmp_path, WAIT_S)
+
+
 def test_a_folder_without_its_mark_loses_no_row(site: checks.Site) -> None:
     checks.check_folder_without_its_mark(site)
