@@ -97,7 +97,7 @@ storage:
     existingSecret: "" # a Secret with a connection string
     connectionStringKey: connection-string
 
-origins: {} # existing data to serve, by name. Each has volume and an optional path, or aws, gcp or azure as in `storage`; and optionally attachAs, anonymous, verifyEtags, tags, exclude and includeBackups. With writable, clients' changes go to it. With gateway, each of its folders is a writable bucket; that is unrelated to `mode: gateway`
+origins: {} # existing data to serve, by name. Each has volume and an optional path, or aws, gcp or azure as in `storage`; and optionally attachAs, anonymous, verifyEtags, tags, exclude and includeBackups. With writable, clients' changes go to it. With gateway, each of its folders is a writable bucket; that is unrelated to `mode: gateway`. A writable claim needs allowFsGroup, with which Kubernetes may change the group and mode of its files, or a null podSecurityContext.fsGroup
 
 # Applies only in cluster mode. config.storage.erasure chooses the code, which is three copies by default.
 cluster:

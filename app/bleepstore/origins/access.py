@@ -45,7 +45,6 @@ class Origins:
         self._is_command = is_command
         self.configured = {each.name: each for each in config.storage.origins}
         self.scratch_dir = config.data_dir
-        self.is_cluster = config.is_cluster
         self.attached_count = 0  # of buckets, as the background task last saw it
         self.locks = KeyLocks(config)
         self._config = config

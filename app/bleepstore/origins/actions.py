@@ -141,7 +141,7 @@ def _scan(round_: OriginRound, request: Request) -> None:
         is_in_place = marks.before_scan(round_, source, request)
     Scan(round_, source, request, is_in_place=is_in_place).run()
     if source.settings.writable:
-        marks.after_scan(round_, source, is_in_place=is_in_place, is_cluster=origins.is_cluster)
+        marks.after_scan(round_, source, is_in_place=is_in_place, is_shared=origins.locks.can_expire(round_.store))
 
 
 def _source(round_: OriginRound) -> Source:

@@ -8,9 +8,10 @@ from typing import Final
 from bleepstore.config.values.origins import Origin
 from bleepstore.core import tasks
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket
+from bleepstore.core.hooks import NodeUpgrades
 from bleepstore.core.store import Store
-from bleepstore.domain.config.names import ORIGIN, READ_ONLY
-from bleepstore.domain.config.origins import SCAN_EVERY_MAX_S, Attachment, Copy, State, attachment_of, writes_of
+from bleepstore.domain.config.names import ORIGIN, ORIGIN_WRITES, READ_ONLY
+from bleepstore.domain.config.origins import SCAN_EVERY_MAX_S, Attachment, Copy, State, Writes, attachment_of, writes_of
 from bleepstore.domain.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
@@ -29,6 +30,7 @@ from bleepstore.origins.gateway_root import require_root
 from bleepstore.origins.status import Action, Request, Status
 
 WHY_READ_ONLY: Final = "it follows an origin. An administrator can take it over"
+WHY_WRITTEN_THROUGH: Final = "it follows an origin, to which only S3 clients can write, and only while it is writable"
 
 
 def attach(
@@ -98,6 +100,16 @@ def submit(store: Store, bucket: Bucket, request: Request) -> None:
     wake(store)
 
 
+def documents_for(store: Store, attachment: Attachment) -> dict[str, str]:
+    """Return the documents of a new bucket with this attachment, whose location is filled in."""
+    origins = origins_of(store)
+    documents = {ORIGIN: attachment._replace(location=origins.location(attachment.origin)).dump()}
+    settings = origins.settings_of(attachment.origin)
+    if settings and settings.writable and store.features[NodeUpgrades].know_writable_origins():
+        return documents | {READ_ONLY: WHY_WRITTEN_THROUGH, ORIGIN_WRITES: Writes().dump()}
+    return documents | {READ_ONLY: WHY_READ_ONLY}
+
+
 def find_bucket(store: Store, name: str) -> Bucket | None:
     with suppress(NoSuchBucket):
         return store.metadata.bucket(name)
@@ -137,10 +149,9 @@ def _create(store: Store, spec: BucketSpec, attachment: Attachment) -> None:
     if attachment.copy is not Copy.NEVER:
         planned = Bucket(0, spec.name, spec.owner_id, store.region, 0, documents={ORIGIN: attachment.dump()})
         fill.require_unencrypted(store, planned)
-    document = attachment._replace(location=origins.location(attachment.origin)).dump()
     tasks.announce(store, tasks.ORIGINS)
     with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):  # another process has just created it
-        create_bucket(store, spec, {ORIGIN: document, READ_ONLY: WHY_READ_ONLY})
+        create_bucket(store, spec, documents_for(store, attachment))
     wake(store)
 
 

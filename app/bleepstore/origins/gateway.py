@@ -15,7 +15,7 @@ from bleepstore.core.buckets.crud import BucketSpec, create_bucket, delete_bucke
 from bleepstore.core.buckets.policy import canned
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
-from bleepstore.domain.config.names import ORIGIN, ORIGIN_WRITES, READ_ONLY
+from bleepstore.domain.config.names import ORIGIN, ORIGIN_WRITES
 from bleepstore.domain.config.origins import Attachment, State, Writes, attachment_of, writes_of
 from bleepstore.domain.errors import (
     BucketAlreadyExists,
@@ -43,7 +43,6 @@ DIRECTORY_LOOK_EVERY_S: Final = 10.0
 SERVICE_LOOK_EVERY_S: Final = 60.0
 RETRY_S: Final = 2.0
 FOLDERS_MAX: Final = 10 * ORIGINS_MAX  # that are looked at
-WHY_READ_ONLY: Final = "only requests of S3 clients are written through to its origin"
 
 _ROOT: Final = Bucket(0, "", "", "", 0)  # the locks of its keys are those of the folders
 
@@ -168,7 +167,7 @@ class Gateway:
             if known.location and self._served(store):
                 require_root(store, source)
             root.create_mark()
-            conditions = marks.probe(root, is_cluster=self._config.is_cluster)
+            conditions = marks.probe(root, is_shared=origins.locks.can_expire(store))
             STATE.update(store.metadata, lambda old: old._replace(location=location, conditions=conditions))
         return require_root(store, source)
 
@@ -183,7 +182,7 @@ class Gateway:
             name = entry.key
             if name in served or excluded.matched(f"{name}/"):
                 continue
-            if reason := _why_no_bucket(entry, len(served)) or self._attach(store, root, name, owner_id):
+            if reason := why_no_bucket(entry, len(served)) or self._attach(store, root, name, owner_id):
                 yield Problem.of(name, reason)
             else:
                 served.add(name)
@@ -215,8 +214,7 @@ class Gateway:
         return BucketSpec(name, owner_id, policy=canned(access, name) if access else None)
 
     def _attaching(self, store: Store, name: str) -> dict[str, str]:
-        origin = self._origin_of(name)
-        return {ORIGIN: Attachment(origin, origins_of(store).location(origin)).dump(), READ_ONLY: WHY_READ_ONLY}
+        return commands.documents_for(store, Attachment(self._origin_of(name), ""))
 
     def _attached_otherwise(self) -> set[str]:
         return {each.attach_as for each in self._config.storage.origins}
@@ -236,7 +234,7 @@ class Gateway:
         return origins_of(store).source(store, self._origin_of(bucket.name)).writer(writes_of(bucket).mark)
 
 
-def _why_no_bucket(entry: Entry, buckets: int) -> str:
+def why_no_bucket(entry: Entry, buckets: int) -> str:
     if rule := broken_bucket_rule(entry.key):
         return f"a bucket's name {rule}"
     return entry.obstacle or (f"a gateway can have {ORIGINS_MAX:,} buckets" if buckets >= ORIGINS_MAX else "")

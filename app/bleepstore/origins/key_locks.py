@@ -45,6 +45,9 @@ class KeyLocks:
         self._fd: int | None = None  # closing it would release all locks of this process
         self._taken: set[int] = set()  # by this process
 
+    def can_expire(self, store: Store) -> bool:
+        return store.metadata.is_remote and not self._is_one_machine
+
     @contextmanager
     def locked(self, store: Store, bucket: Bucket, key: str) -> Iterator[None]:
         """Hold a key's lock, which the caller may have already. Raises: SlowDown, and the errors of the metadata."""
@@ -52,8 +55,7 @@ class KeyLocks:
         if _HELD.get() == number:
             yield
             return
-        is_remote = store.metadata.is_remote and not self._is_one_machine
-        lock = _PropertyLock(store, number) if is_remote else None
+        lock = _PropertyLock(store, number) if self.can_expire(store) else None
         until_s = store.monotonic() + LOCK_WAIT_MAX_S
         while not self._take(number, lock):
             if store.monotonic() >= until_s:

@@ -57,7 +57,7 @@ def before_scan(round_: OriginRound, source: Source, request: Request) -> bool:
     return not why_away
 
 
-def after_scan(round_: OriginRound, source: Source, *, is_in_place: bool, is_cluster: bool) -> None:
+def after_scan(round_: OriginRound, source: Source, *, is_in_place: bool, is_shared: bool) -> None:
     """Make the origin ready for writes after a scan without doubt, or record why it is not."""
     store = round_.store
     if store.mode.refusal(CHANGES_ORIGIN) or not store.features[NodeUpgrades].know_writable_origins():
@@ -72,18 +72,21 @@ def after_scan(round_: OriginRound, source: Source, *, is_in_place: bool, is_clu
             writer.create_mark()
             round_.note_writes(is_marked=True, obstacle=known.obstacle or "The origin has not been probed yet.")
         if not is_in_place or known.obstacle or round_.status.request:
-            conditions = probe(writer, is_cluster=is_cluster)
+            conditions = probe(writer, is_shared=is_shared)
         mounts = tuple(dict.fromkeys((*known.mounts, *writer.mounts())))
         round_.note_writes(conditions=conditions, obstacle="", mounts=mounts, kept=tuple(writer.tidy()[:EXAMPLES_MAX]))
     except (OriginUnavailable, AccessDenied, Unwritable) as error:
         round_.note_writes(obstacle=f"The origin cannot be written: {reason_of(error)}")
 
 
-def probe(writer: Writer, *, is_cluster: bool) -> Conditions:
-    """Raises: OriginUnavailable, also if a cluster could lose writes there, because its locks can expire."""
+def probe(writer: Writer, *, is_shared: bool) -> Conditions:
+    """Raises: OriginUnavailable, also if a condition is missing although the metadata `is_shared` among machines."""
     conditions = writer.probe()
-    if is_cluster and not all(conditions):
-        raise OriginUnavailable(f"a cluster needs every condition, but it ignores that of {unenforced(conditions)}")
+    if is_shared and not all(conditions):
+        raise OriginUnavailable(
+            f"a cluster, or a server on a metadata database that others can share, needs every condition, but the origin "
+            f"ignores that of {unenforced(conditions)}"
+        )
     return conditions
 
 

@@ -25,7 +25,7 @@ from bleepstore.domain.types import Bucket
 from bleepstore.origins import commands, marks, status
 from bleepstore.origins.access import origins_of
 from bleepstore.origins.exclusions import exclusions
-from bleepstore.origins.gateway import FOLDERS_MAX, Gateway, _why_no_bucket
+from bleepstore.origins.gateway import FOLDERS_MAX, Gateway, why_no_bucket
 from bleepstore.origins.gateway_root import STATE, require_root
 from bleepstore.origins.sources.base import OriginUnavailable, Source
 from bleepstore.origins.sources.factory import source_for
@@ -131,7 +131,7 @@ def _probe_folders(root: Origin, source: Source) -> Iterator[str]:
     for entry in sorted(source.writer("").folders(FOLDERS_MAX)):
         if excluded.matched(f"{entry.key}/"):
             continue
-        if reason := _why_no_bucket(entry, buckets):
+        if reason := why_no_bucket(entry, buckets):
             yield f"the folder {entry.key!r} of the origin {root.name} cannot be a bucket: {reason}"
             continue
         buckets += 1

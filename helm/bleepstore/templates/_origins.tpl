@@ -71,6 +71,10 @@
 {{- if and $entry.path (or (include "bleepstore.isCluster" $) (include "bleepstore.isShared" $)) -}}
 {{- fail (printf "origins.%s: only a single pod can write to a volume, not a cluster or pods that share a database. Use `mode: embedded`, or `writable: false`" $name) -}}
 {{- end -}}
+{{- $given := get $.Values.origins $name -}}
+{{- if and (or ($given.volume).persistentVolumeClaim ($given.volume).csi) ($.Values.podSecurityContext).fsGroup (not $given.allowFsGroup) -}}
+{{- fail (printf "origins.%s: Kubernetes may give every file of this volume to the group %v, and let that group read and write it. To allow that, set origins.%s.allowFsGroup to true. Otherwise set podSecurityContext.fsGroup to null" $name $.Values.podSecurityContext.fsGroup $name) -}}
+{{- end -}}
 {{- if $entry.anonymous -}}{{- fail (printf "origins.%s: an anonymous origin cannot be writable. Give credentials, or set `writable: false`" $name) -}}{{- end -}}
 {{- if eq (toString ($.Values.config.encryption).by_default) "true" -}}
 {{- fail (printf "config.encryption.by_default: the origin %s is writable, and its objects are never encrypted. Remove one of the two values" $name) -}}

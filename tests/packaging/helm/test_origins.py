@@ -13,7 +13,7 @@ from tests.support.origins import write_files
 from tests.support.waiting import wait_until
 
 AWS = {"aws": {"bucket": "abc"}}
-GATEWAY = {"volume": {"persistentVolumeClaim": {"claimName": "files"}}, "gateway": True}
+GATEWAY = {"volume": {"persistentVolumeClaim": {"claimName": "files"}}, "gateway": True, "allowFsGroup": True}
 
 
 @pytest.mark.parametrize("major", MAJORS)
@@ -93,12 +93,11 @@ def test_what_a_writable_origin_cannot_do_is_refused(origins, more, message):
 
 
 @pytest.mark.full
-def test_the_notes_warn_that_kubernetes_may_change_the_group_of_a_writable_claim():
-    flag = f"--set-json=origins.files={json.dumps(GATEWAY)}"
-    assert "all files of this origin to the group 10001" in notes(4, None, flag)
-    text = notes(4, None, flag, "--set=podSecurityContext.fsGroup=null")
-    assert "each of whose folders is a bucket" in text
-    assert "all files" not in text
+def test_kubernetes_changes_the_group_of_a_writable_claim_only_with_consent():
+    flag = f"--set-json=origins.files={json.dumps(GATEWAY | {'allowFsGroup': False})}"
+    with pytest.raises(Refused, match="every file of this volume to the group 10001"):
+        rendered(4, None, flag)
+    assert "each of whose folders is a bucket" in notes(4, None, flag, "--set=podSecurityContext.fsGroup=null")
 
 
 def test_a_managed_identity_gets_its_label():

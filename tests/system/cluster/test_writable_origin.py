@@ -137,7 +137,7 @@ def test_a_service_that_ignores_a_condition_is_only_read(sides):
     nodes, origin = sides[0], sides[1]["minio"]
     origin.put("theirs", b"theirs")
     bucket = Attached(nodes[0], "lenient").attach("minio")
-    bucket.wait_for(lambda status: "a cluster needs every condition" in (status["write_error"] or ""))
+    bucket.wait_for(lambda status: "needs every condition" in (status["write_error"] or ""))
     for each in (Attached(node, "lenient") for node in nodes):
         for operation in ("put_object", "delete_object"):
             assert "ServiceUnavailable" in each.error(operation, Key="theirs")
