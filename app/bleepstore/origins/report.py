@@ -156,7 +156,9 @@ def _warnings_about_writes(bucket: Bucket) -> Iterator[str]:
 def _write_error(store: Store, bucket: Bucket) -> str:
     if not store.features[NodeUpgrades].know_writable_origins():
         return marks.OLD_NODES
-    return store.mode.why(RESTORED) or writes_of(bucket).obstacle
+    known = writes_of(bucket)
+    awaits_scan = not known.is_marked and require_attachment(bucket).state is State.FOLLOWING
+    return store.mode.why(RESTORED) or known.obstacle or ("Writes begin after the next scan." if awaits_scan else "")
 
 
 def _scan_error(store: Store, name: str, attachment: Attachment, found: Status) -> str | None:
