@@ -18,7 +18,7 @@ from bleepstore.domain.types import NULL_VERSION, Guard, ListQuery, Removal, Ver
 from bleepstore.origins import fill, marks
 from bleepstore.origins.access import has_changed, origins_of
 from bleepstore.origins.evidence import LateWrites, digest_of_tags, require_copies
-from bleepstore.origins.gateway_root import require_root
+from bleepstore.origins.gateway_root import RootAway, require_root, why_vanished, withhold
 from bleepstore.origins.rounds import OriginRound
 from bleepstore.origins.rows import Rows, is_copy
 from bleepstore.origins.scan import Scan
@@ -123,6 +123,8 @@ def discard(round_: OriginRound, request: Request) -> None:
                 raise outcome
         done += len(page)
         round_.progress("discarding", done)
+    if "/" in round_.attachment.origin:  # or its gateway would find the folder again
+        withhold(store, [round_.bucket.name])
     delete_bucket(store, round_.confirm().name)
 
 
@@ -132,7 +134,7 @@ ACTIONS: Final = {Action.SCAN: scan, Action.TAKE_OVER: take_over, Action.DETACH:
 def _scan(round_: OriginRound, request: Request) -> None:
     origins, source = origins_of(round_.store), _source(round_)
     if root := origins.root_of(round_.store, round_.attachment.origin):
-        require_root(round_.store, root)
+        _require_folder(round_, root)
     if root and writes_of(round_.bucket).is_marked:  # its mark tells where the folder has moved with the root
         is_in_place = marks.before_scan(round_, source, request)
         _check_location(round_, request._replace(accepts_location=True))
@@ -142,6 +144,18 @@ def _scan(round_: OriginRound, request: Request) -> None:
     Scan(round_, source, request, is_in_place=is_in_place).run()
     if source.settings.writable:
         marks.after_scan(round_, source, is_in_place=is_in_place, is_shared=origins.locks.can_expire(round_.store))
+
+
+def _require_folder(round_: OriginRound, root: Source) -> None:
+    """Stop the writes to a gateway's bucket if the root or the folder is away. Raises: Refused."""
+    name = round_.bucket.name
+    try:
+        reason = "" if require_root(round_.store, root).is_taken(name) else why_vanished(name)
+    except RootAway as error:
+        reason = error.reason
+    if reason:
+        round_.note_writes(obstacle=reason)
+        raise Refused(reason)
 
 
 def _source(round_: OriginRound) -> Source:

@@ -30,7 +30,9 @@ from bleepstore.origins.gateway_root import require_root
 from bleepstore.origins.status import Action, Request, Status
 
 WHY_READ_ONLY: Final = "it follows an origin. An administrator can take it over"
-WHY_WRITTEN_THROUGH: Final = "it follows an origin, to which only S3 clients can write, and only while it is writable"
+WHY_WRITTEN_THROUGH: Final = (
+    "it follows an origin, which takes only plain S3 writes, and only while the settings make it writable"
+)
 
 
 def attach(
@@ -38,11 +40,15 @@ def attach(
 ) -> Bucket:
     """Create a bucket that follows a configured origin. If it has that origin already, only change the options.
 
+    Of a gateway, the bucket gets the folder of its name.
+
     Raises: InvalidArgument, InvalidBucketState, ServiceUnavailable, and as `create_bucket`.
     """
     if not 0 <= (scan_every_s or 0) <= SCAN_EVERY_MAX_S:
         raise InvalidArgument(f"The pause between scans must be from 0 to {SCAN_EVERY_MAX_S} seconds.")
     settings = origins_of(store).settings_of(origin)
+    if settings and settings.gateway:
+        origin = f"{origin}/{spec.name}"
     if settings and settings.writable and copy is not Copy.NEVER:
         raise InvalidBucketState(f"The origin {origin} is writable, so its objects are never copied.")
     for _ in attempts_at("the bucket's origin"):
@@ -139,11 +145,9 @@ def _require_gone(store: Store, bucket: Bucket, settings: Origin, action: Action
 
 def _create(store: Store, spec: BucketSpec, attachment: Attachment) -> None:
     origins = origins_of(store)
-    if attachment.origin not in origins.configured:
+    if attachment.origin.partition("/")[2] not in ("", spec.name) or not origins.settings_of(attachment.origin):
         known = ", ".join(origins.configured) or "none"
         raise InvalidArgument(f"storage.origins has no origin named {attachment.origin}. It has: {known}.")
-    if origins.configured[attachment.origin].gateway:
-        raise InvalidArgument(f"The origin {attachment.origin} is a gateway, whose folders are attached automatically.")
     if spec.has_object_lock:
         raise InvalidBucketState("Object Lock cannot protect an origin's objects until the bucket is detached.")
     if attachment.copy is not Copy.NEVER:

@@ -35,6 +35,7 @@ class OriginsFeature(Feature):
         if self.config.is_cluster:
             attach = partial(startup.attach_in_cluster, self.config, store, store.identities().root.id)
             worker.run("attach_origins", Effect.NONE, attach)
+        worker.run("check_origins", Effect.NONE, partial(startup.warn_if_unnamed, store))
         worker.run(ORIGINS, Effect.CHANGE, Runner(store, task.KIND).run_forever)
 
 

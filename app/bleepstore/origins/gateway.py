@@ -23,6 +23,7 @@ from bleepstore.domain.errors import (
     BucketNotEmpty,
     ConditionalRequestConflict,
     InvalidBucketName,
+    InvalidBucketState,
     NoSuchBucket,
     S3Error,
     TooManyBuckets,
@@ -34,7 +35,7 @@ from bleepstore.origins import commands, marks, status
 from bleepstore.origins.access import origins_of
 from bleepstore.origins.commands import find_bucket
 from bleepstore.origins.exclusions import exclusions
-from bleepstore.origins.gateway_root import STATE, require_root
+from bleepstore.origins.gateway_root import STATE, require_root, why_vanished, withhold
 from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.sources.writing import Writer
 from bleepstore.origins.status import EXAMPLES_MAX, Problem, log
@@ -66,7 +67,13 @@ class Gateway:
             status.logging_outage(store, self.settings.name),
             origins_of(store).locks.locked(store, _ROOT, name),
         ):
-            if find_bucket(store, name) is not None:
+            if (bucket := find_bucket(store, name)) is not None:
+                if (
+                    self.has(bucket)
+                    and bucket.owner_id == new.owner_id
+                    and not self._root_for_change(store).is_taken(name)
+                ):
+                    raise InvalidBucketState(why_vanished(name))
                 store.metadata.create_bucket(new, op_id)  # raises the error that fits its owner
                 return
             if exclusions(self.settings.exclude).matched(f"{name}/"):
@@ -74,6 +81,9 @@ class Gateway:
             if len(self._served(store)) >= ORIGINS_MAX:
                 raise TooManyBuckets(f"A gateway can have {ORIGINS_MAX:,} buckets.")
             root = self._root_for_change(store)
+            marks.require_enough(
+                STATE.read(store.metadata).conditions, is_shared=origins_of(store).locks.can_expire(store)
+            )
             tasks.announce(store, tasks.ORIGINS)
             if not root.create_folder(name):
                 raise BucketAlreadyExists(
@@ -167,7 +177,7 @@ class Gateway:
             if known.location and self._served(store):
                 require_root(store, source)
             root.create_mark()
-            conditions = marks.probe(root, is_shared=origins.locks.can_expire(store))
+            conditions = root.probe()
             STATE.update(store.metadata, lambda old: old._replace(location=location, conditions=conditions))
         return require_root(store, source)
 
@@ -177,8 +187,11 @@ class Gateway:
         return require_root(store, origins_of(store).source(store, self.settings.name))
 
     def _attach_new(self, store: Store, root: Writer, owner_id: str) -> Iterator[Problem]:
-        served, excluded = self._served(store), exclusions(self.settings.exclude)
-        for entry in runtime.paced(sorted(root.folders(FOLDERS_MAX))):
+        known, excluded = STATE.read(store.metadata), exclusions(self.settings.exclude)
+        entries, served = sorted(root.folders(FOLDERS_MAX)), self._served(store)
+        if gone := set(known.withheld).difference(each.key for each in entries):
+            STATE.update(store.metadata, lambda old: old._replace(withheld=tuple(sorted(set(old.withheld) - gone))))
+        for entry in runtime.paced(entries):
             name = entry.key
             if name in served or excluded.matched(f"{name}/"):
                 continue
@@ -189,18 +202,22 @@ class Gateway:
 
     def _attach(self, store: Store, root: Writer, name: str, owner_id: str) -> str:
         """Create the bucket of a folder. Return why it cannot have one, or ""."""
-        if name not in self._attached_otherwise() and find_bucket(store, name) is None:
-            with origins_of(store).locks.locked(store, _ROOT, name):
-                if root.is_taken(name):  # DeleteBucket may have removed it since the listing
-                    tasks.announce(store, tasks.ORIGINS)
-                    with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):
-                        create_bucket(store, self._spec(name, owner_id), self._attaching(store, name))
-                    commands.wake(store)
-                    return ""
-        attachment = (bucket := find_bucket(store, name)) and attachment_of(bucket)
-        if attachment and attachment.origin == self._origin_of(name):
+        bucket = find_bucket(store, name)
+        if bucket and self.has(bucket):
             return ""
-        return "another bucket has its name" if bucket or name in self._attached_otherwise() else "it has just vanished"
+        if bucket or name in self._attached_otherwise():
+            withhold(store, [name])
+            return "another bucket has its name"
+        if name in STATE.read(store.metadata).withheld:
+            command = f"bleepstore admin origin attach {name} {self.settings.name}"
+            return f"a bucket of its name was deleted or discarded. To serve it, run `{command}`"
+        with origins_of(store).locks.locked(store, _ROOT, name):
+            if root.is_taken(name):  # DeleteBucket may have removed it since the listing
+                tasks.announce(store, tasks.ORIGINS)
+                with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):
+                    create_bucket(store, self._spec(name, owner_id), self._attaching(store, name))
+                commands.wake(store)
+        return ""
 
     def _create_defaults(self, store: Store, owner_id: str) -> None:
         for each in self._config.server.default_buckets:
@@ -220,12 +237,8 @@ class Gateway:
         return {each.attach_as for each in self._config.storage.origins}
 
     def _served(self, store: Store) -> set[str]:
-        """Return the names of the buckets that have or had a folder."""
-        found = (
-            find_bucket(store, name) for name in iterate.names(partial(store.metadata.configured, ORIGIN), ORIGINS_MAX)
-        )
-        attached = ((each.name, attachment_of(each)) for each in runtime.paced(found) if each)
-        return {name for name, attachment in attached if attachment and attachment.origin == self._origin_of(name)}
+        names = iterate.names(partial(store.metadata.configured, ORIGIN), ORIGINS_MAX)
+        return {name for name in runtime.paced(names) if (bucket := find_bucket(store, name)) and self.has(bucket)}
 
     def _origin_of(self, folder: str) -> str:
         return f"{self.settings.name}/{folder}"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from bleepstore.config.paths.description import origin_location
@@ -13,6 +14,10 @@ from bleepstore.origins.sources.writing import OWN_FOLDER, Writer
 from bleepstore.origins.status import Problem
 
 
+class RootAway(OriginUnavailable):
+    """The root can be read, and lacks its mark."""
+
+
 class RootState(NamedTuple):
     mark: str = ""  # stored before the root gets it
     location: str = ""  # where it was marked
@@ -20,9 +25,19 @@ class RootState(NamedTuple):
     error: str = ""
     skipped: int = 0  # folders that are no buckets
     skipped_examples: tuple[Problem, ...] = ()
+    # Folders that only the operator may attach, because their names have meant other buckets to clients and settings.
+    withheld: tuple[str, ...] = ()
 
 
 STATE: Final = properties.GATEWAY.as_record(RootState())
+
+
+def why_vanished(name: str) -> str:
+    return f"The bucket's folder has vanished. Bring it back, or run `bleepstore admin origin discard {name}`."
+
+
+def withhold(store: Store, folders: Iterable[str]) -> None:
+    STATE.update(store.metadata, lambda old: old._replace(withheld=tuple(sorted({*old.withheld, *folders}))))
 
 
 def require_root(store: Store, source: Source) -> Writer:
@@ -32,7 +47,7 @@ def require_root(store: Store, source: Source) -> Writer:
     if not known.location:
         raise OriginUnavailable(known.error or "the gateway's root has not been marked yet", "not ready")
     if not root.is_marked():
-        raise OriginUnavailable(
+        raise RootAway(
             "the gateway's root lacks its mark. Is it unmounted, or was it replaced? To serve what is there now, "
             f"create {'the folder' if source.settings.path else 'the empty object'} {OWN_FOLDER}/{known.mark} in "
             f"{origin_location(source.settings)}",

@@ -72,22 +72,22 @@ def after_scan(round_: OriginRound, source: Source, *, is_in_place: bool, is_sha
             writer.create_mark()
             round_.note_writes(is_marked=True, obstacle=known.obstacle or "The origin has not been probed yet.")
         if not is_in_place or known.obstacle or round_.status.request:
-            conditions = probe(writer, is_shared=is_shared)
+            conditions = writer.probe()
+            require_enough(conditions, is_shared=is_shared)
         mounts = tuple(dict.fromkeys((*known.mounts, *writer.mounts())))
         round_.note_writes(conditions=conditions, obstacle="", mounts=mounts, kept=tuple(writer.tidy()[:EXAMPLES_MAX]))
     except (OriginUnavailable, AccessDenied, Unwritable) as error:
         round_.note_writes(obstacle=f"The origin cannot be written: {reason_of(error)}")
 
 
-def probe(writer: Writer, *, is_shared: bool) -> Conditions:
-    """Raises: OriginUnavailable, also if a condition is missing although the metadata `is_shared` among machines."""
-    conditions = writer.probe()
+def require_enough(conditions: Conditions, *, is_shared: bool) -> None:
+    """Raise OriginUnavailable if a condition is missing although the metadata `is_shared` among machines."""
     if is_shared and not all(conditions):
         raise OriginUnavailable(
             f"a cluster, or a server on a metadata database that others can share, needs every condition, but the origin "
-            f"ignores that of {unenforced(conditions)}"
+            f"ignores that of {unenforced(conditions)}",
+            "not writable by this store. `bleepstore admin origin status` says why",
         )
-    return conditions
 
 
 def unenforced(conditions: Conditions) -> str:

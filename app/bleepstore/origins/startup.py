@@ -102,6 +102,15 @@ def probe_marks(store: Store) -> Iterator[str]:
                 yield f"the bucket {bucket.name} would refuse writes: {status.reason_of(error)}"
 
 
+def warn_if_unnamed(store: Store) -> None:
+    """Log the origins that buckets need and the settings lack, as after a start without the usual flags."""
+    with suppress(S3Error):  # the status says it too
+        needed = {attachment.origin for _, attachment in attached_buckets(store)}
+        for name in sorted({each.partition("/")[0] for each in needed if not origins_of(store).settings_of(each)}):
+            reason = "its buckets are unavailable. Add --origin or --gateway, or name it in storage.origins"
+            status.log.warning("origin.not_configured", extra={"origin": name, "reason": reason})
+
+
 def attach_missing(config: Config, store: Store, owner_id: str) -> None:
     """Create the missing buckets. Raises: S3Error."""
     access = {each.name: each.access for each in config.server.default_buckets}

@@ -105,6 +105,8 @@ def test_a_new_folder_under_an_old_name_is_served_only_when_accepted(serve, root
         public.call("POST", "discard")
     (root / "photos").rename(root.parent / "gone")
     assert "ServiceUnavailable" in public.error("put_object", Key="new")
+    assert "admin origin discard photos" in public.error("create_bucket")
+    assert "admin origin discard photos" in public.refusal("scan")
     assert not (root / "photos").exists()
     (root / "private").rename(root / "photos")
     for operation in ("get_object", "put_object", "delete_object"):
@@ -140,6 +142,34 @@ def test_a_root_without_its_mark_is_away(serve, root):
     photos.put("new")
 
 
+def test_a_scan_stops_the_writes_if_only_the_roots_mark_is_gone(serve, root):
+    photos = found(serve(), "photos")
+    (mark,) = (root / ".bleepstore").iterdir()
+    mark.rmdir()
+    assert f"create the folder .bleepstore/{mark.name}" in photos.refusal("scan")
+    assert "ServiceUnavailable" in photos.error("delete_object", Key="a/b.jpg")
+    mark.mkdir()
+    photos.run("scan")
+    photos.delete("a/b.jpg")
+
+
+def test_a_folder_does_not_take_the_place_of_a_deleted_bucket_by_itself(start_server, root):
+    server = start_server(environ=administered())
+    photos = created(server, "photos")
+    server.args = ("--gateway", str(root), "--server.default_buckets", "photos:download")
+    server.restart()
+    photos.s3.delete_bucket(Bucket="photos")
+    server.restart()
+    assert (names(server), files_in(root)) == ([], {"photos/a/b.jpg": b"picture"})
+    assert "admin origin attach photos gateway" in server.log()
+    for _ in range(2):
+        photos.attach("gateway").put("new")
+    assert "NoSuchBucketPolicy" in photos.error("get_bucket_policy")
+    server.args = ()
+    server.restart()
+    wait_until(lambda: "origin.not_configured" in server.log(), "a warning")
+
+
 def test_a_root_that_has_moved_with_its_marks_is_served_as_before(serve, root):
     server = serve()
     photos = found(server, "photos")
@@ -161,6 +191,12 @@ def test_a_gateway_that_is_not_writable_changes_nothing_and_can_be_left(start_se
     assert "read-only" in photos.error("put_object", Key="new")
     created(server, "ordinary").put("file")
     assert [str(each.relative_to(root)) for each in sorted(root.rglob("*"))] == ["photos", "photos/a", "photos/a/b.jpg"]
+    write_files(root, {"unwanted/file": b"x"})
+    server.restart()
+    found(server, "unwanted").call("POST", "discard")
+    wait_until(lambda: "unwanted" not in names(server), "the discard")
+    server.restart()
+    assert names(server) == ["ordinary", "photos"]
     photos.run("take-over")
     photos.run("detach")
     shutil.rmtree(root)

@@ -109,4 +109,4 @@ class WritableRules(AttachedRules):
 
 
 def _lacks(feature: str) -> InvalidBucketState:
-    return InvalidBucketState(f"A bucket with a writable origin cannot have {feature}. Use an ordinary bucket.")
+    return InvalidBucketState(f"A bucket with a writable origin cannot have {feature}. Only an ordinary bucket can.")
