@@ -47,6 +47,7 @@ _SO_NWRITE: Final = 0x1024  # on macOS
 _FALLOC_FL_KEEP_SIZE: Final = 1
 _FALLOC_FL_PUNCH_HOLE: Final = 2
 _MFD_CLOEXEC: Final = 1
+_SYNC_FILE_RANGE_WRITE: Final = 2
 _RENAME_NOREPLACE: Final = 1
 _RENAME_EXCHANGE: Final = 2
 _ACL: Final = "system.posix_acl_access"
@@ -145,6 +146,14 @@ def copy_acl(folder_fd: int, name: bytes, fd: int) -> None:
                 os.setxattr(fd, _ACL, os.getxattr(path, _ACL, follow_symlinks=False))
             elif _ACL in os.listxattr(fd):
                 os.removexattr(fd, _ACL)
+
+
+def start_writeback(fd: int) -> None:
+    """Begin to write a file's bytes to the disk, if the system can. Only a later sync waits, or reports errors."""
+    import ctypes
+
+    with suppress(OSError):
+        _call_on_linux("sync_file_range", fd, ctypes.c_int64(0), ctypes.c_int64(0), _SYNC_FILE_RANGE_WRITE)
 
 
 def punch_hole(fd: int, offset: int, length: int) -> None:

@@ -41,6 +41,7 @@ class Draft:
         left = memoryview(data)
         while left:
             left = left[os.write(self.fd, left) :]
+        syscalls.start_writeback(self.fd)  # while the other files of its batch are being written
 
     def succeed(self, folder_fd: int, name: bytes, old: os.stat_result) -> None:
         """Take over a file's owner and permissions, as far as we may, without giving anybody new access."""

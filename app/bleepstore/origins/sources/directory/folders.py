@@ -1,4 +1,4 @@
-"""Opens, creates and removes the folders of a writable directory. All functions block, and raise OSError."""
+"""Opens, creates and removes the folders of a writable directory. The functions block, and raise OSError."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from bleepstore.util import syscalls
 
 SYNCED_MAX: Final = 10_000
 
-_synced: set[tuple[int, int, bytes]] = set()  # the device, inode and path of folders that are known to be durable
+_synced: dict[tuple[str, bytes], tuple[int, int]] = {}  # the device and inode of durable folders, by root and path
 
 
 @contextmanager
@@ -40,21 +40,27 @@ def descend(root: Root, top_fd: int, names: Sequence[bytes], *, creates: bool) -
                 status = os.fstat(fd)
                 if status.st_dev != device:
                     raise Unwritable("it is on another file system")
-                if creates and (identity := (device, status.st_ino, b"/".join(names[:depth]))) not in _synced:
+                path, identity = (root.path, b"/".join(names[:depth])), (device, status.st_ino)
+                if creates and _synced.get(path) != identity:
                     syscalls.fsync(parent_fd)  # whoever has made the folder may not have done so yet
                     if len(_synced) >= SYNCED_MAX:
                         _synced.clear()
-                    _synced.add(identity)
+                    _synced[path] = identity
     except BaseException:
         os.close(fd)
         raise
     return fd, True
 
 
-def is_synced(fd: int, names: Sequence[bytes]) -> bool:
+def is_synced(root: Root, names: Sequence[bytes], fd: int) -> bool:
     """Return whether `descend` has made this folder's path durable."""
     status = os.fstat(fd)
-    return (status.st_dev, status.st_ino, b"/".join(names)) in _synced
+    return _synced.get((root.path, b"/".join(names))) == (status.st_dev, status.st_ino)
+
+
+def may_be_synced(root: Root, names: Sequence[bytes]) -> bool:
+    """Guess the same without I/O."""
+    return not names or (root.path, b"/".join(names)) in _synced
 
 
 def remove_if_empty(root: Root, parent_fd: int, name: bytes) -> bool:

@@ -43,6 +43,11 @@ class Root:
         self._local: Identity | None = None
         self._held: dict[int, int] = {}  # by thread, the descriptor that the reads of one loop iteration share
 
+    @property
+    def local_device(self) -> int | None:
+        """The directory's device, if it was on a local file system when it was last opened."""
+        return None if (local := self._local) is None else local[0]
+
     def below(self, folder: str) -> Root:
         return Root(os.path.join(self.path, folder), self._own_paths, may_be_link=False)
 

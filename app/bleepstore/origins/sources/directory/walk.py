@@ -22,6 +22,12 @@ def token_of(status: os.stat_result) -> str:
     return f"{status.st_size:x}-{status.st_mtime_ns:x}"
 
 
+def size_in(token: str) -> int:
+    """Return the size in a file's token, or 0 if the token is from a time when the origin was a service."""
+    found = re.match("([0-9a-f]+)-", token)
+    return int(found[1], 16) if found else 0
+
+
 def has_token(status: os.stat_result, token: str) -> bool:
     """Return whether a file matches a token, even if its mtime was truncated to seconds, as by tar or scp."""
     if token_of(status) == token:

@@ -21,14 +21,14 @@ from bleepstore.domain.config.origins import Conditions
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import BlobRef
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable
-from bleepstore.origins.sources.directory import drafts, folders
+from bleepstore.origins.sources.directory import batches, drafts, folders
+from bleepstore.origins.sources.directory.batches import Change, Sync
 from bleepstore.origins.sources.directory.drafts import Draft
 from bleepstore.origins.sources.directory.folders import closed
 from bleepstore.origins.sources.directory.root import ABSENT, Root, names_in
-from bleepstore.origins.sources.directory.walk import DEPTH_MAX, entry_of, token_of
+from bleepstore.origins.sources.directory.walk import DEPTH_MAX, entry_of, size_in, token_of
 from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.sources.writing import MARK, OWN_FOLDER, FolderInTheWay, Outgoing, Unwritable, Writer
-from bleepstore.runtime.shared_calls import SharedCalls
 from bleepstore.storage.base import BlobSink, BlobWriter
 from bleepstore.storage.buffers import Buffers
 from bleepstore.storage.local.files import as_s3_errors
@@ -43,7 +43,6 @@ OWN_MODE: Final = 0o700
 _FINE_TIME_NS: Final = 1_700_000_001_000_001_000
 _OWN: Final = OWN_FOLDER.encode()
 _BUFFERS: Final = Buffers()
-_SYNCS: Final = SharedCalls()
 _REFUSALS: Final = {
     errno.EXDEV: "it is on another file system",
     errno.EBUSY: "a file system is mounted there",
@@ -86,10 +85,12 @@ class DirectoryWriter(Writer):
                     data = b"".join(chunks)
                 else:
                     self._fill(new, chunks)
-        return self._run(self._put, new.key, data, token, is_conditional)
+        has_folder = folders.may_be_synced(self._root, names_in(new.key)[:-1])
+        is_quick = new.size_bytes <= AT_ONCE_MAX_BYTES and has_folder and _is_small(token)
+        return self._make(self._put(new.key, data, token, is_conditional), is_quick=is_quick)
 
     def delete(self, key: str, token: str, *, is_conditional: bool) -> None:
-        self._run(self._delete, key, token, is_conditional)
+        self._make(self._delete(key, token), is_quick=_is_small(token))
 
     def clear_folder(self, key: str) -> bool:
         def clear() -> bool:
@@ -178,6 +179,13 @@ class DirectoryWriter(Writer):
     def remove_folder(self, folder: str) -> bool:
         return self.clear_folder(folder)
 
+    def _make[T](self, change: Change[T], *, is_quick: bool) -> T:
+        """A change that may take long gets a thread of its own, and so does any on a network file system."""
+        if not is_quick or (device := self._root.local_device) is None:
+            return self._run(batches.run_alone, change)
+        with self._as_s3_errors():
+            return batches.run_together(device, change)
+
     def _run[T](self, function: Callable[..., T], *arguments: object) -> T:
         with self._as_s3_errors():
             return self._threads.offload(function, *arguments)
@@ -220,7 +228,7 @@ class DirectoryWriter(Writer):
         *path, name = names_in(key.removesuffix("/"))
         if fds := self._root.open_folders_at_once(b"%s/%s" % (_OWN, self.mark.encode()), b"/".join(path) or b"."):
             with closed(fds[0]) as mark_fd, closed(fds[1]) as fd:
-                if not path or folders.is_synced(fd, path):
+                if not path or folders.is_synced(self._root, path, fd):
                     yield mark_fd, fd, name
                     return
         with self._marked() as (top_fd, mark_fd):
@@ -261,7 +269,7 @@ class DirectoryWriter(Writer):
             os.close(folders.descend(self._root, top_fd, names_in(key[:-1]), creates=True)[0])
         return Entry(key, modified_ms=runtime.now_ms())
 
-    def _put(self, key: str, data: bytes, token: str | None, is_conditional: bool) -> Entry:
+    def _put(self, key: str, data: bytes, token: str | None, is_conditional: bool) -> Change[Entry]:
         with self._place_of(key, creates=True) as (mark_fd, folder_fd, name):
             assert folder_fd is not None
             old = _file_at(folder_fd, name, token, is_conditional)
@@ -273,25 +281,25 @@ class DirectoryWriter(Writer):
             new = entry_of(key, draft.stamp())
             is_swap = is_conditional and token is not None
             draft.rename(mark_fd, drafts.swap_name(token or "", new.token, key) if is_swap else drafts.draft_name())
-            draft.sync()
+            yield Sync(draft, draft.sync)
             try:
                 if token is not None and is_swap:
                     _file_at(folder_fd, name, token, is_conditional)  # the sync has taken a while
-                    _swap(draft, mark_fd, folder_fd, name, token, new)
+                    yield from _swap(draft, mark_fd, folder_fd, name, token, new)
                 elif is_conditional:
                     draft.link(mark_fd, folder_fd, name)
-                    _sync_folder(folder_fd)
+                    yield _sync_folder(folder_fd)
                 else:
                     os.rename(draft.name, name, src_dir_fd=mark_fd, dst_dir_fd=folder_fd)
                     draft.name = b""
-                    _sync_folder(folder_fd)
+                    yield _sync_folder(folder_fd)
             except FileExistsError, FileNotFoundError, IsADirectoryError:
                 raise ObjectChanged from None
             self._draft = None
             draft.close(mark_fd)
             return new
 
-    def _delete(self, key: str, token: str, is_conditional: bool) -> None:
+    def _delete(self, key: str, token: str) -> Change[None]:
         with self._place_of(key) as (mark_fd, folder_fd, name):
             if folder_fd is None:
                 raise ObjectChanged
@@ -306,9 +314,9 @@ class DirectoryWriter(Writer):
             if not drafts.has_token(mark_fd, aside, token):
                 with suppress(OSError):  # it is kept
                     syscalls.rename_unless_taken(mark_fd, aside, folder_fd, name)
-                _sync_folder(folder_fd)
+                yield _sync_folder(folder_fd)
                 raise ObjectChanged
-            _sync_folder(folder_fd)
+            yield _sync_folder(folder_fd)
             with suppress(OSError):  # a scan removes it
                 os.unlink(aside, dir_fd=mark_fd)
             return None
@@ -339,9 +347,14 @@ class _Sink:
         """The draft stays where it is until the key is locked."""
 
 
-def _sync_folder(fd: int) -> None:
+def _is_small(token: str | None) -> bool:
+    """Return whether a file is removed quickly, if there is one."""
+    return not token or size_in(token) <= AT_ONCE_MAX_BYTES
+
+
+def _sync_folder(fd: int) -> Sync:
     status = os.fstat(fd)
-    _SYNCS.run((status.st_dev, status.st_ino), partial(syscalls.fsync, fd))
+    return Sync((status.st_dev, status.st_ino), partial(syscalls.fsync, fd))
 
 
 def _file_at(folder_fd: int, name: bytes, token: str | None, is_conditional: bool) -> os.stat_result | None:
@@ -359,7 +372,7 @@ def _file_at(folder_fd: int, name: bytes, token: str | None, is_conditional: boo
     return status
 
 
-def _swap(draft: Draft, mark_fd: int, folder_fd: int, name: bytes, token: str, new: Entry) -> None:
+def _swap(draft: Draft, mark_fd: int, folder_fd: int, name: bytes, token: str, new: Entry) -> Change[None]:
     """Replace a file that has `token`. Afterwards, the draft's name is that of the old file. Raises: ObjectChanged."""
     aside, draft.name = draft.name, b""  # from here on, only the token tells whether that file may be deleted
     try:
@@ -368,12 +381,12 @@ def _swap(draft: Draft, mark_fd: int, folder_fd: int, name: bytes, token: str, n
         draft.name = aside
         raise
     if drafts.has_token(mark_fd, aside, token):
-        _sync_folder(folder_fd)
+        yield _sync_folder(folder_fd)
         draft.name = aside
         return
     with suppress(OSError):
         syscalls.exchange(mark_fd, aside, folder_fd, name)
-    _sync_folder(folder_fd)
+    yield _sync_folder(folder_fd)
     if not drafts.has_token(mark_fd, aside, new.token):
         raise OriginUnavailable(f"another program changed {new.key!r} twice during a write", "busy")
     draft.name = aside
