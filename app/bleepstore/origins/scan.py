@@ -49,6 +49,7 @@ class Scan:
     def __init__(self, round_: OriginRound, source: Source, request: Request, *, is_in_place: bool) -> None:
         """If a writable origin `is_in_place`, clients are writing to it."""
         self._is_in_place = is_in_place
+        self._began_ms = round_.store.now_ms()
         self._round = round_
         self._source = source
         self._request = request
@@ -182,6 +183,8 @@ class Scan:
         key, entry, row = pair
         if self._excluded.covering(key):
             return row is not None and not is_copy(row) and not self._is_held
+        if self._is_in_place and row is not None and self._began_ms < row.modified_ms <= self._store.now_ms():
+            return False  # a client has written it since the listing began
         if entry is None or entry.obstacle:
             return entry is None and not self._is_held
         if row is None or not rows.matches(row, entry):

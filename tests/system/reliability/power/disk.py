@@ -163,6 +163,9 @@ class Disk:
         if node is not None:
             self._syncs[sync] = (node, node.settled + len(node.pending))
 
+    def sync_file_range(self, path: str, _: object) -> None:
+        """Beginning a writeback makes nothing durable."""
+
     def end_sync(self, path: str, sync: object) -> None:
         node, until = self._syncs.pop(sync, (None, 0))
         if node is not None:
