@@ -182,7 +182,7 @@ class DirectoryWriter(Writer):
     def _make[T](self, change: Change[T], *, is_quick: bool) -> T:
         """A change that may take long gets a thread of its own, and so does any on a network file system."""
         if not is_quick or (device := self._root.local_device) is None:
-            return self._run(batches.run_alone, change)
+            return self._run(lambda: batches.run_alone(change))
         with self._as_s3_errors():
             return batches.run_together(device, change)
 
