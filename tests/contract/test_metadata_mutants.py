@@ -15,6 +15,7 @@ import pytest
 from bleepstore.domain import quotas
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.appends import Append
+from bleepstore.domain.conditions import check_condition
 from bleepstore.domain.quotas import ROOT_ID
 from bleepstore.domain.renames import Rename
 from bleepstore.domain.types import Condition, Content, ListQuery, NewVersion, Page, Published, Version, VersionQuery
@@ -30,7 +31,7 @@ from bleepstore.metadata.kv.annotations import KeyedAnnotations
 from bleepstore.metadata.kv.append import Appends
 from bleepstore.metadata.kv.base import KeyValueBase
 from bleepstore.metadata.kv.buckets import Buckets
-from bleepstore.metadata.kv.key_rows import History, check_condition
+from bleepstore.metadata.kv.key_rows import History
 from bleepstore.metadata.kv.keyspace import Batch, Transaction
 from bleepstore.metadata.kv.listing import Listings, PageReader
 from bleepstore.metadata.kv.move import BlobMoves

@@ -4,8 +4,8 @@ import json
 import socket
 
 import pytest
-import yaml
 
+from tests.api.origins.states import apply, dumped
 from tests.support.commands import command
 from tests.support.origins import Attached, with_origins, write_files
 from tests.support.waiting import wait_until
@@ -19,15 +19,6 @@ PHOTOS = {"name": "photos", "origin": {"name": "nas", "copy": "on-read", "scan_e
 @pytest.fixture
 def environ(tmp_path):
     return with_origins(nas=write_files(tmp_path / "nas", FILES), empty=write_files(tmp_path / "empty", {}))
-
-
-def apply(server, buckets, *flags, **options):
-    (file := server.data_dir.with_name("state.json")).write_text(json.dumps({"buckets": buckets}))
-    return "".join(command(server, "admin", "apply", file, *flags, **options))
-
-
-def dumped(server):
-    return yaml.safe_load(command(server, "admin", "dump")[0])["buckets"]
 
 
 def test_one_file_holds_from_attach_to_detach(start_server, environ):

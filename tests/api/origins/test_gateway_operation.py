@@ -9,7 +9,7 @@ import pytest
 from bleepstore.testing import Server
 from tests.api.admin.api import Admin
 from tests.api.admin.conftest import TOKEN
-from tests.api.origins.test_declared import apply, dumped
+from tests.api.origins.states import apply, dumped
 from tests.support.commands import administered, command
 from tests.support.origins import Attached, files_in, with_origins, writable, write_files
 from tests.support.waiting import LONG_PATIENCE_S, wait_until

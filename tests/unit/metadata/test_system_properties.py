@@ -45,7 +45,7 @@ WRITE = re.compile(
 ONLY_CONVERTED = {"restored", "origins/bucket/x", "orphans.x", "history/jobs", "history/job/x"}
 ONLY_CONVERTED |= {"last_use_since"}
 NEVER_KEPT = {"schedule.safety_copy", "cold_tier", "tier_shipper", "backup", "restoring", "batch_epoch", "feed.lease.x"}
-NEVER_KEPT |= {"removed_master_keys"}
+NEVER_KEPT |= {"removed_master_keys", "origins/lock/x"}
 
 
 def test_a_property_can_be_written_only_through_its_declaration() -> None:
@@ -74,7 +74,7 @@ def test_a_copy_of_the_database_drops_only_these(transfer: Transfer, dropped: se
 @pytest.mark.parametrize(
     ("transfer", "kept"),
     [
-        (Transfer.EXPORT, "backup_runs master_keys store slashes"),
+        (Transfer.EXPORT, "backup_runs master_keys store slashes origins/gateway"),
         (Transfer.SECRET_EXPORT, "identity_key configured_key_epochs console_logouts notification_targets"),
         (Transfer.REHEARSAL, "identity_key notification_targets policies_bound slashes"),
     ],
