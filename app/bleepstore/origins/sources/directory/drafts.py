@@ -110,13 +110,17 @@ def clear(mark_fd: int) -> Iterator[str]:
     """Remove the leftovers from a mark's folder, and yield the names of the files that must stay."""
     for name in map(os.fsencode, os.listdir(mark_fd)):
         old_token, new_token, *_ = *os.fsdecode(name).split("+"), ""
-        with suppress(FileNotFoundError):
+        try:
             if has_token(mark_fd, name, old_token):
                 os.unlink(name, dir_fd=mark_fd)
             elif name.startswith(_DRAFT) or has_token(mark_fd, name, new_token):
                 _remove_if_abandoned(mark_fd, name)
             else:
                 yield name.decode(errors="replace")
+        except FileNotFoundError:
+            pass  # its writer has just ended
+        except PermissionError:  # a read-only draft cannot be locked, and must not hide the other files
+            yield name.decode(errors="replace")
 
 
 def _remove_if_abandoned(mark_fd: int, name: bytes) -> None:
