@@ -24,7 +24,7 @@ REFUSALS = re.compile(
     r"|(?<=writable origin does not support )[\w ]+"
     r"|no path has an empty part|a part of its path has more than \d+ bytes|one of its folders is a file"
     r"|a folder has that name|a key that ends with a slash is a folder"
-    r"|only requests of S3 clients are written through"  # so no report or log can go there
+    r"|it follows an origin, which takes only plain S3 writes"  # so no report or log can go there
 )
 _NO_PARTS = "a file has no parts, and its upload is gone"
 DIFFERENCES = {
