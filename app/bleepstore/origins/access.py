@@ -200,9 +200,8 @@ class Origins:
             if not marks.is_guarded(bucket, source):
                 refresh(store, found, attachment, source, row.key)
                 return
-            with self.locks.locked(
-                store, bucket, row.key
-            ):  # the change may be one of ours that is about to be committed
+            # The change may be one of ours that is about to be committed.
+            with self.locks.locked(store, bucket, row.key):
                 found = store.metadata.look_up(bucket.name, row.key)
                 if (
                     found.version

@@ -55,7 +55,7 @@ def attach(
         try:
             bucket = store.metadata.bucket(spec.name)
         except NoSuchBucket:
-            _create(store, spec, Attachment(origin, "", copy=copy, scan_every_s=scan_every_s))
+            create_attached(store, spec, Attachment(origin, "", copy=copy, scan_every_s=scan_every_s))
             continue
         known = attachment_of(bucket)
         if known is None or known.origin != origin:
@@ -143,7 +143,7 @@ def _require_gone(store: Store, bucket: Bucket, settings: Origin, action: Action
         )
 
 
-def _create(store: Store, spec: BucketSpec, attachment: Attachment) -> None:
+def create_attached(store: Store, spec: BucketSpec, attachment: Attachment) -> None:
     origins = origins_of(store)
     if attachment.origin.partition("/")[2] not in ("", spec.name) or not origins.settings_of(attachment.origin):
         known = ", ".join(origins.configured) or "none"

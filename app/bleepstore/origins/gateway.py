@@ -59,7 +59,8 @@ class Gateway:
 
     def documents(self, store: Store, name: str) -> dict[str, str]:
         writes = Writes(marks.new_mark(), True, STATE.read(store.metadata).conditions)
-        return self._attaching(store, name) | {ORIGIN_WRITES: writes.dump()}
+        documents = commands.documents_for(store, Attachment(self._origin_of(name), ""))
+        return documents | {ORIGIN_WRITES: writes.dump()}
 
     def create(self, store: Store, new: NewBucket, op_id: str) -> None:
         name = new.name
@@ -213,10 +214,7 @@ class Gateway:
             return f"a bucket of its name was deleted or discarded. To serve it, run `{command}`"
         with origins_of(store).locks.locked(store, _ROOT, name):
             if root.is_taken(name):  # DeleteBucket may have removed it since the listing
-                tasks.announce(store, tasks.ORIGINS)
-                with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):
-                    create_bucket(store, self._spec(name, owner_id), self._attaching(store, name))
-                commands.wake(store)
+                commands.create_attached(store, self._spec(name, owner_id), Attachment(self._origin_of(name), ""))
         return ""
 
     def _create_defaults(self, store: Store, owner_id: str) -> None:
@@ -229,9 +227,6 @@ class Gateway:
     def _spec(self, name: str, owner_id: str) -> BucketSpec:
         access = next((each.access for each in self._config.server.default_buckets if each.name == name), "")
         return BucketSpec(name, owner_id, policy=canned(access, name) if access else None)
-
-    def _attaching(self, store: Store, name: str) -> dict[str, str]:
-        return commands.documents_for(store, Attachment(self._origin_of(name), ""))
 
     def _attached_otherwise(self) -> set[str]:
         return {each.attach_as for each in self._config.storage.origins}

@@ -18,7 +18,9 @@ WITNESSES_MAX: Final = 4  # keys to try after the missing key, and again from th
 
 
 def refresh(store: Store, found: Lookup, attachment: Attachment, source: Source, key: str) -> Description | None:
-    """Add, replace or remove a key's row, unless another request or a scan is first. In a writable origin, lock it.
+    """Add, replace or remove a key's row, unless another request or a scan is first.
+
+    In a writable origin, the caller holds the key's lock.
 
     Return the origin's object, which has an obstacle if it gets no row. Raises: OriginUnavailable, Unreadable.
     """

@@ -244,9 +244,8 @@ class Scan:
         except Unreadable as error:
             self._skip(key, error.reason)
             return None
-        if (
-            entry and not found and not self._is_in_place
-        ):  # leave the removal to the next scan, which checks how many objects are missing
+        # Leave the removal to the next scan, which checks how many objects are missing.
+        if entry and not found and not self._is_in_place:
             self._skip(key, "it was listed, but then not found")
             return None
         if found and entry and found.entry.token == entry.token:  # the next listing must match the row's time

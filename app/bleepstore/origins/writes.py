@@ -17,6 +17,7 @@ from typing import Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.config.paths.description import origin_location
+from bleepstore.core.lookup import require_writable
 from bleepstore.core.objects import read
 from bleepstore.core.store import Store
 from bleepstore.domain import quotas
@@ -89,10 +90,10 @@ class OriginWrites:
         with self._logging_outage():
             admitted = self._writer()
             if quotas.limits_of(self._bucket) != quotas.NO_LIMITS:
-                raise _unsupported("a quota")
+                require_writable(self._store, self._bucket, "a quota")
             for user_id in {quotas.counted(writer, owner_id), quotas.counted(None, owner_id)}:
                 if user_id is not None and self._store.metadata.user_limits(user_id) != quotas.NO_LIMITS:
-                    raise _unsupported("writes of a user who has a quota")
+                    require_writable(self._store, self._bucket, "writes of a user who has a quota")
             admitted.check_key(key)
             self._require_not_excluded(key)
         self._admitted = admitted
@@ -188,10 +189,8 @@ class OriginWrites:
 
         found, entry = self._change(new.key, condition, write, is_delete=False)
         assert entry is not None
-        attachment = attachment_of(found.bucket)
-        assert attachment is not None
         row = new._replace(
-            version_id=NULL_VERSION, content=content_of(attachment.origin, entry), writer=None, completes=None,
+            version_id=NULL_VERSION, content=content_of(self._source.settings.name, entry), writer=None, completes=None,
             modified_ms=modified_ms_of(entry, new.created_ms),
         )  # fmt: skip
         published = self._commit(
@@ -334,7 +333,3 @@ def _holds(condition: Condition | None, row: Version | None) -> bool:
     except PreconditionFailed, NoSuchKey:
         return False
     return True
-
-
-def _unsupported(what: str) -> S3NotImplemented:
-    return S3NotImplemented(f"A bucket with a writable origin does not support {what}.")

@@ -16,13 +16,14 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
+from bleepstore.domain.config.origins import Conditions
 from bleepstore.domain.errors import AccessDenied, DamagedData
 from bleepstore.domain.names import READER_HEADER
 from bleepstore.domain.types import Attributes
 from bleepstore.origins.sources import aws_writer, buffering_writer, remote_writer
 from bleepstore.origins.sources.attributes import headers_of
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable
-from bleepstore.origins.sources.writing import Conditions, Outgoing, Unwritable
+from bleepstore.origins.sources.writing import Outgoing, Unwritable
 from bleepstore.s3_client import client
 from bleepstore.s3_client.errors import Rejected
 from bleepstore.storage.remote import retry

@@ -244,7 +244,7 @@ def complete_upload(
 def written_through(store: Store, bucket: Bucket, key: str, listed: Sequence[ListedPart]) -> Stored | None:
     """Return the result of a completion in a writable origin, which keeps no upload, if the key still has that object."""
     etags = [part.etag for part in listed]
-    if write_through(store, bucket) is None or not all(map(is_md5_etag, etags)):
+    if not all(map(is_md5_etag, etags)):
         return None
     row = store.metadata.look_up(bucket.name, key).version
     if row is None or row.etag != digests.multipart_etag(etags):

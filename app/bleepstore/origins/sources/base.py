@@ -101,13 +101,13 @@ class Source(ABC):
         """Like `can_hold`, for a whole set of tags, which may be empty."""
         return False
 
+    @abstractmethod
     def writer(self, mark: str) -> Writer:
         """Return a writer, without I/O. Call this only if the origin's settings make it writable (I19)."""
-        raise NotImplementedError
 
+    @abstractmethod
     def below(self, settings: Origin, folder: str) -> Self:
         """Return the source of a folder at the top, which shares this one's threads and connections. This does no I/O.
 
         `settings` has the folder's own path or prefix.
         """
-        raise NotImplementedError

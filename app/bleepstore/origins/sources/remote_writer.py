@@ -16,6 +16,7 @@ from itertools import chain, islice
 from typing import Final
 
 from bleepstore import runtime
+from bleepstore.domain.config.origins import Conditions
 from bleepstore.domain.errors import AccessDenied, S3Error
 from bleepstore.domain.names import KEY_MAX_BYTES
 from bleepstore.domain.types import Attributes, Tags
@@ -23,7 +24,7 @@ from bleepstore.origins.sources import remote
 from bleepstore.origins.sources.attributes import headers_of
 from bleepstore.origins.sources.base import ObjectChanged
 from bleepstore.origins.sources.entry import Entry
-from bleepstore.origins.sources.writing import OWN_FOLDER, Conditions, Outgoing, Unwritable, Writer
+from bleepstore.origins.sources.writing import OWN_FOLDER, Outgoing, Unwritable, Writer
 from bleepstore.storage.remote.retry import JOIN_DEADLINE_S, Kind, Trouble
 
 ABSENT: Final = ""  # in place of a version: the name must be unused. None stands for no condition
@@ -172,7 +173,8 @@ class RemoteWriter[S: remote.RemoteSource](Writer):
     def _delete(self, name: str, version: str | None) -> None: ...
 
     def _set_tags(self, name: str, tags: Tags) -> None:
-        raise NotImplementedError
+        """A service that can hold tags overrides this."""
+        raise Unsupported
 
     @abstractmethod
     def _refusal(self, error: Exception) -> S3Error | None:

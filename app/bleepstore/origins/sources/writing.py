@@ -7,7 +7,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Sequence
 from typing import Final, NamedTuple
 
-from bleepstore.domain.config.origins import Conditions as Conditions  # noqa: PLC0414
+from bleepstore.domain.config.origins import Conditions
 from bleepstore.domain.errors import InvalidRequest
 from bleepstore.domain.types import Attributes, Tags
 from bleepstore.origins.sources.entry import Entry
