@@ -282,6 +282,10 @@ encryption:
 lifecycle:
   day_seconds: 86400            # length of a day in lifecycle rules, in seconds; shorten it to test rules
 
+# The trash of new buckets. See docs/tasks/trash.md.
+trash:
+  keep: "off"                   # how long a new bucket's trash keeps what is deleted or overwritten: 1h to 90d, or off
+
 # The log of changes behind notifications, the event queue and replication. See docs/tasks/queue.md.
 feed:
   keep_hours: 24                # hours for which the change feed keeps events for replay, if notifications, the queue

@@ -45,6 +45,7 @@ SECTIONS = {
     "storage": ("Where the bytes of objects are stored", "operate/storage.md"),
     "encryption": ("Master keys and key management services", "tasks/encryption.md"),
     "lifecycle": ("The pace of lifecycle rules", "tasks/lifecycle.md"),
+    "trash": ("The trash of new buckets", "tasks/trash.md"),
     "feed": ("The log of changes behind notifications, the event queue and replication", "tasks/queue.md"),
     "notifications": ("The targets of bucket notifications", "tasks/targets.md"),
     "queue": ("The event queue and its broker", "tasks/queue.md"),

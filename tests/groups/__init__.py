@@ -94,6 +94,7 @@ FULL = {
     "moving-in": Group("system/migration api/state clients/pytest_plugin"),
     "origins": Group("api/origins"),
     "history": Group("api/history"),
+    "trash": Group("api/trash"),
     "mutants": Group("system/mutants"),
     "clients": Group("clients/tools"),
     "applications": Group("clients/applications", arguments=("--timeout", "1800"), jobs_per_cpu=1),

@@ -15,7 +15,7 @@ from tests.groups import FULL
 # The groups for a file or folder, as patterns. `unit` always runs. Documents and files in tests/ select the groups
 # that use them, and any other path selects every group.
 AFFECTED = {
-    "app/bleepstore/admin": "security server s3 clients console moving-in origins history cluster",
+    "app/bleepstore/admin": "security server s3 clients console moving-in origins history trash cluster",
     "app/bleepstore/backup": "backup s3 server released reliability mutants tiering cluster power",
     "app/bleepstore/migration": "moving-in origins image",
     "app/bleepstore/cluster": "*cluster* power tiering released image kubernetes",
@@ -24,7 +24,7 @@ AFFECTED = {
     "app/bleepstore/events": "backup contract s3 server security released reliability clients",
     "app/bleepstore/grpc_api": "server security clients",
     "app/bleepstore/healing": "server released reliability mutants *cluster* power tiering on-erasure",
-    "app/bleepstore/history": "history released s3 security console mutants cluster",
+    "app/bleepstore/history": "history trash released s3 security console mutants cluster",
     "app/bleepstore/iam": "security clients console",
     "app/bleepstore/jobs": "s3 security released reliability clients",
     "app/bleepstore/origins": "origins released s3 s3-gateway console moving-in reliability mutants",

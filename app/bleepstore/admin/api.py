@@ -32,6 +32,7 @@ from bleepstore.admin import (
     reports,
     requests,
     roles,
+    trash,
     users,
 )
 from bleepstore.admin.call import Call, call
@@ -50,7 +51,7 @@ from bleepstore.s3.wsgi_adapter import incoming_of
 
 BLUEPRINTS: Final = (
     monitoring.bp, cluster.bp, users.bp, groups.bp, policies.bp, credentials.bp, buckets.bp, replication.bp, events.bp, reports.bp,
-    access.bp, audit.bp, declared.bp, origins.bp, history.bp, roles.bp, requests.bp,
+    access.bp, audit.bp, declared.bp, origins.bp, history.bp, trash.bp, roles.bp, requests.bp,
 )  # fmt: skip
 _FALLBACK: Final = "nothing_here"
 

@@ -8,6 +8,7 @@ from enum import StrEnum
 from typing import Any
 
 from bleepstore.config.kinds import nearest
+from bleepstore.domain import past_times
 from bleepstore.domain.dates import parse_date
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import shown
@@ -94,6 +95,14 @@ class Fields:
         if text is not None and moment_s is None:
             raise ValidationError(f"{name} has to be a date like 2026-12-31T23:59:59Z.")
         return None if moment_s is None else moment_s * 1000
+
+    def past_ms(self, name: str, now_ms: int) -> int | None:
+        """Return a time that is given with its zone, or as an age. Raises: ValidationError."""
+        text = self.text(name)
+        try:
+            return None if text is None else past_times.moment_ms(text, now_ms)
+        except ValueError as error:
+            raise ValidationError(f"{name}: {error}.") from None
 
     def _of[T](self, name: str, kind: type[T], what: str) -> T | None:
         value = self._values.get(name)

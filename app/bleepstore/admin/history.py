@@ -1,4 +1,4 @@
-"""Admin API views that rewind and fork buckets, and follow those jobs."""
+"""Admin API views that rewind and fork buckets, restore from their trash, and follow those jobs."""
 
 from __future__ import annotations
 
@@ -12,9 +12,7 @@ from bleepstore.admin.errors import NotFound
 from bleepstore.admin.fields import Fields
 from bleepstore.auth.authz.fingerprints import fingerprint
 from bleepstore.core.mode import Effect
-from bleepstore.domain import past_times
 from bleepstore.domain.dates import exact_time
-from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.history import jobs
 from bleepstore.util.lazy_import import LazyModule
 
@@ -27,6 +25,7 @@ bp = flask.Blueprint("history", __name__)
 
 REWIND: Final = "admin:RewindBucket"
 FORK: Final = "admin:ForkBucket"
+RESTORE: Final = "admin:RestoreTrash"
 THAW: Final = "admin:ThawBucket"
 
 _FLAGS: Final = {  # the API's names for the fields of an `Order`
@@ -36,6 +35,8 @@ _FLAGS: Final = {  # the API's names for the fields of an `Order`
     "accept_gaps": "accepts_gaps",
     "skip_denied": "skips_denied",
     "trust_replica_times": "trusts_replicas",
+    "overwrite": "overwrites",
+    "earlier": "takes_earlier",
 }
 _COMMON: Final = ("time", "prefix", "dry_run", "accept_gaps", "skip_denied", "trust_replica_times")
 
@@ -63,6 +64,14 @@ def discard_fork(bucket: str) -> Accepted:
     return _submit(jobs.Kind.DISCARD, bucket, bucket, call().fields())
 
 
+@bp.post("/buckets/<bucket>/trash/restore")
+@allowed(Effect.WRITE, RESTORE)
+def restore_from_trash(bucket: str) -> Accepted:
+    fields = call().fields("since", "prefix", "into", "overwrite", "earlier", "dry_run", "skip_denied")
+    into = fields.need("into") if fields.text("into") is not None else bucket
+    return _submit(jobs.Kind.RESTORE, bucket, "" if into == bucket else into, fields)
+
+
 @bp.post("/buckets/<bucket>/thaw")
 @allowed(Effect.WRITE, THAW)
 def thaw_bucket(bucket: str) -> dict[str, Any]:
@@ -72,31 +81,27 @@ def thaw_bucket(bucket: str) -> dict[str, Any]:
 
 
 @bp.get("/bucket-jobs")
-@allowed(Effect.READ, REWIND, FORK)
+@allowed(Effect.READ, REWIND, FORK, RESTORE)
 def list_bucket_jobs() -> dict[str, Any]:
     call().query()
     return {"jobs": [_described(each) for each in jobs.newest_first(call().store) if _is_visible(each)]}
 
 
 @bp.get("/bucket-jobs/<job_id>")
-@allowed(Effect.READ, REWIND, FORK)
+@allowed(Effect.READ, REWIND, FORK, RESTORE)
 def get_bucket_job(job_id: str) -> dict[str, Any]:
     return _described(_job(job_id))
 
 
 @bp.post("/bucket-jobs/<job_id>/cancel")
-@allowed(Effect.WRITE, REWIND, FORK)
+@allowed(Effect.WRITE, REWIND, FORK, RESTORE)
 def cancel_bucket_job(job_id: str) -> Accepted:
     call().fields()
     return _described(commands.cancel(call().store, _job(job_id).id)), 202
 
 
 def _submit(kind: jobs.Kind, bucket: str, target: str, fields: Fields) -> Accepted:
-    time = fields.text("time")
-    try:
-        at_ms = None if time is None else past_times.moment_ms(time, call().store.now_ms())
-    except ValueError as error:
-        raise ValidationError(f"time: {error}.") from None
+    at_ms = fields.past_ms("since" if kind is jobs.Kind.RESTORE else "time", call().store.now_ms())
     flags = {field: bool(fields.flag(name)) for name, field in _FLAGS.items()}
     order = jobs.Order(kind, bucket, target, at_ms, fields.text("prefix") or "", **flags)
     found = _described(commands.submit(call().permissions.request, order))
@@ -127,6 +132,7 @@ def _described(job: jobs.Job) -> dict[str, Any]:
         "time": None if order.at_ms is None else exact_time(order.at_ms),
         "prefix": order.prefix,
         **{name: getattr(order, field) for name, field in _FLAGS.items()},
+        "creates_bucket": order.kind is jobs.Kind.FORK or bool(job.scope and job.scope.creates),
         "by": job.caller.name,
         "began": exact_time(job.began_ms),
         "ended": exact_time(job.ended_ms) if job.has_ended else None,

@@ -39,6 +39,7 @@ from bleepstore.config.sections.select import Select
 from bleepstore.config.sections.server import PORT_MAX, SECONDS_MAX, Server
 from bleepstore.config.sections.storage import Aws, Azure, Gcp, Local, Memory, SqliteObjects, endpoint
 from bleepstore.config.sections.tiered import Tiered
+from bleepstore.config.sections.trash import Trash
 from bleepstore.config.values.addresses import (
     AUTO,
     bind,
@@ -328,6 +329,7 @@ class Config:
     storage: Storage = Storage()
     encryption: Encryption = Encryption()
     lifecycle: Lifecycle = Lifecycle()
+    trash: Trash = Trash()
     feed: Feed = Feed()
     notifications: Notifications = Notifications()
     queue: Queue = Queue()

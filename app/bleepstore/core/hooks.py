@@ -38,6 +38,7 @@ class NodeUpgrades:
     have_master_key: Callable[[], bool] = lambda: True  # they can decrypt what this node encrypts with SSE-S3
     record_last_use: Callable[[], bool] = lambda: True  # of access keys and roles
     know_writable_origins: Callable[[], bool] = lambda: True
+    know_trash: Callable[[], bool] = lambda: True
 
     @classmethod
     def from_config(cls, _: Config) -> Self:

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from bleepstore.domain.encryption import Encryption
 from bleepstore.domain.object_lock import Lock
-from bleepstore.domain.types import Checksum, Condition, Manifest, Part
+from bleepstore.domain.types import Checksum, Condition, Guard, Manifest, Part
 
 # Every append reads and writes the list of its object's runs of parts, and every version keeps its own. This limit keeps
 # the list near 24 KB. An object that is too large to be copied is exempt: its parts are large beside the list.
@@ -39,3 +39,4 @@ class Append(NamedTuple):
     retention: Lock | None = None
     writer: str | None = None
     replication: str = ""
+    guard: Guard | None = None

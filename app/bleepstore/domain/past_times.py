@@ -1,4 +1,4 @@
-"""Parses the time that a person gives to a rewind or a fork."""
+"""Parses the time that a person gives to a rewind, a fork or a trash."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ EXPECTED: Final = "a time such as 2026-03-01T14:30:00Z, or an age such as 2h or 
 def parse(text: str) -> datetime | int:
     """Return a time, which may lack a zone, or an age in milliseconds. Raises: ValueError."""
     text = _bare(text)
-    if re.fullmatch(f"({_TERM}){{1,5}}", text):
-        return sum(int(count) * _UNITS_MS[unit] for count, unit in re.findall(_TERM, text))
+    if (age := age_ms(text)) is not None:
+        return age
     if not text.isdigit() and (match := re.fullmatch(_TIME, text.upper())):
         with suppress(ValueError):
             zone = (match["zone"] or "").replace("UTC", "Z")
@@ -32,6 +32,13 @@ def parse(text: str) -> datetime | int:
             if _EPOCH.year <= moment.year <= _YEAR_MAX:
                 return moment
     raise ValueError(f"expected {EXPECTED}, not {text[:50]!r}")
+
+
+def age_ms(text: str) -> int | None:
+    """Return the length of an age such as "1d12h", or None for any other text."""
+    if not re.fullmatch(f"({_TERM}){{1,5}}", text):
+        return None
+    return sum(int(count) * _UNITS_MS[unit] for count, unit in re.findall(_TERM, text))
 
 
 def parse_local(text: str) -> datetime | int:

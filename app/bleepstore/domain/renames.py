@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from bleepstore.domain.object_lock import Lock
-from bleepstore.domain.types import Condition
+from bleepstore.domain.types import Condition, Guard
 
 TOKEN_WINDOW_MS = 3_600_000  # an idempotency token is kept for between one and two of these windows
 
@@ -47,6 +47,7 @@ class Rename(NamedTuple):
     token: Token | None = None
     replication: str = ""
     marker_replication: str = ""
+    guard: Guard | None = None  # of the new key
 
 
 def inherited_lock(lock: Lock | None, retention: Lock | None) -> Lock | None:

@@ -1,4 +1,4 @@
-"""The base of rewinds and forks: decides what to do with each key of a batch, and publishes copies of old rows."""
+"""The base of rewinds, forks and restores: decides about each key of a batch, and publishes copies of old rows."""
 
 from __future__ import annotations
 
@@ -14,22 +14,39 @@ from typing import ClassVar, Final, NamedTuple
 from bleepstore import runtime
 from bleepstore.core import object_log
 from bleepstore.core.buckets import object_lock
+from bleepstore.core.commits import commits_to
 from bleepstore.core.durable_jobs.rounds import Refused
-from bleepstore.core.feed.describe import op_id, replication_state
+from bleepstore.core.feed.describe import op_id, replication_state, update_op_id
+from bleepstore.core.lifecycle.rules import written_here_ms
 from bleepstore.core.lifecycle.transitions import schedule_restore_rechecks
 from bleepstore.core.store import Store
+from bleepstore.core.trash.settings import find_trash
 from bleepstore.domain.acl import Acl
+from bleepstore.domain.annotations import COUNT_MAX
+from bleepstore.domain.config.names import TRASH, TRASH_OF
 from bleepstore.domain.errors import AccessDenied, ConditionalRequestConflict, NoSuchBucket, PreconditionFailed, S3Error
 from bleepstore.domain.names import IDENTIFIER_LENGTH, VERSION_TIME_DIGITS, new_version_id
 from bleepstore.domain.object_lock import lock_for_new_object
 from bleepstore.domain.object_records import DELETE, WRITE, ObjectRecord
-from bleepstore.domain.types import Bucket, Guard, NewVersion, Page, Published, Removal, Version, VersionQuery
+from bleepstore.domain.trash import Kept
+from bleepstore.domain.types import (
+    NULL_VERSION,
+    Bucket,
+    Guard,
+    NewVersion,
+    Page,
+    Published,
+    Removal,
+    Version,
+    VersionQuery,
+)
 from bleepstore.history import timeline
 from bleepstore.history.jobs import EXAMPLES_MAX, Example, Job, Outcome, Progress
-from bleepstore.history.likeness import Likeness, is_same_object, read_each
+from bleepstore.history.likeness import Likeness, is_same_object
 from bleepstore.history.rights import Rights
 from bleepstore.history.timeline import Cut, KeyHistory
 from bleepstore.metadata.base import BlobCondemned
+from bleepstore.metadata.features.objects import read_each
 from bleepstore.s3.request import S3Request
 
 PAGE_ROWS: Final = 2_000
@@ -91,9 +108,20 @@ class Batch(ABC):
         order = self.job.order
         self.rights.require_listing("s3:ListBucket" if order.at_ms is None else "s3:ListBucketVersions", order.prefix)
 
+    def query_after(self, bucket: Bucket, key: str) -> VersionQuery:
+        return VersionQuery(bucket.name, self.job.order.prefix, after=key, limit=PAGE_ROWS)
+
     def page_after(self, key: str) -> Page[KeyHistory]:
-        query = VersionQuery(self.source.name, self.job.order.prefix, after=key, limit=PAGE_ROWS)
-        return timeline.page_at(self.store.metadata.list_versions, query, self.cut)
+        metadata, cut = self.store.metadata, self.cut
+        page = timeline.page_at(metadata.list_versions, self.query_after(self.source, key), cut)
+        if self.job.order.at_ms is None or TRASH not in self.source.documents:
+            return page
+        trash = find_trash(metadata, self.source.name)
+        if trash is None:
+            return page
+        return timeline.with_trash(
+            page, metadata.list_versions, self.query_after(trash, key), cut, self.source.created_ms
+        )
 
     def steps_for(self, page: Page[KeyHistory]) -> list[Step]:
         self.require_listing()
@@ -123,8 +151,30 @@ class Batch(ABC):
         assert then is not None
         is_exact = then.owner_id == owner_id and then.acl == acl and then.lock is None
         copy = then if is_exact else then._replace(owner_id=owner_id, acl=acl, lock=None)
-        self.rights.require_copy(then, copy, self.likeness.is_annotated(copy))
+        self.rights.require_copy(*self.as_checked(history, then, copy), self.likeness.is_annotated(copy))
         return Step(history, outcome, copy)
+
+    def as_checked(self, history: KeyHistory, then: Version, copy: Version) -> tuple[Version, Version]:
+        """Return the versions that the caller must be allowed to read and to write. An entry counts as its original."""
+        if history.kept is None:
+            return then, copy
+        entry = history.kept.entry
+        is_current = entry.was_current and entry.version_id == NULL_VERSION
+        return then._replace(version_id=entry.version_id, is_current=is_current), copy
+
+    def is_concurrent(self, newest: Version) -> bool:
+        return written_here_ms(newest) > self.job.began_ms
+
+    def complete_annotations(self, own: Version, source: Version) -> None:
+        """Copy any annotations that `own` lacks. A key-value engine copies them after the commit, and may crash."""
+        metadata = self.store.metadata
+        if is_same_object(own, source) and not self.likeness.is_same(own, source):
+            present = {each.name for each in metadata.annotations(own, "", "", COUNT_MAX)}
+            for each in metadata.annotations(source, "", "", COUNT_MAX):
+                if each.name in present:
+                    continue
+                if found := metadata.annotation(source, each.name):
+                    metadata.put_annotation(own, *found, update_op_id(self.store, own))
 
     def publish(self, copies: Iterable[tuple[Version, Version | None]], operation: str) -> None:
         """Publish the copy of each (copy, newest) pair, provided that `newest` is still the key's newest target row."""
@@ -167,7 +217,8 @@ class Batch(ABC):
             counts["narrowed_acls"] = sum(copy.acl != old.at_cut.acl for old, copy in copies if old.at_cut)
         if outcome is Outcome.RESTORED:
             caller = self._writer_id
-            counts["from_others"] = sum((old.newest.writer or old.newest.owner_id) != caller for old, _ in copies)
+            replaced = (old.newest for old, _ in copies if old.newest)
+            counts["from_others"] = sum((each.writer or each.owner_id) != caller for each in replaced)
         return counts
 
     def _step(self, history: KeyHistory) -> Step:
@@ -199,7 +250,8 @@ class Batch(ABC):
             else:
                 plain.append(row)
         schedule_restore_rechecks(self.store, self.target, restored)
-        outcomes = list(zip((new for new, _ in plain), metadata.publish_each(plain) if plain else (), strict=True))
+        commits = commits_to(self.store, self.target, self.via)
+        outcomes = list(zip((new for new, _ in plain), commits.publish_each(plain) if plain else (), strict=True))
         self._audit(outcomes)
         for new, outcome in outcomes:
             _require_committed(new.key, outcome)
@@ -211,6 +263,8 @@ class Batch(ABC):
 
     def _read_inline(self, copy: Version) -> Version | None:
         found = self.store.metadata.look_up(copy.bucket, copy.key, copy.version_id, inline=True)
+        if TRASH_OF in found.bucket.documents:
+            return found.version and Kept.of(found.version).as_it_was()
         self._require_source(found.bucket)
         return found.version
 
@@ -243,7 +297,8 @@ class Batch(ABC):
 
     def _publish_annotated(self, new: NewVersion, described: str, source: Version) -> None:
         try:
-            self._audit([(new, self.store.metadata.publish_annotated(new, None, described, source))])
+            commits = commits_to(self.store, self.target, self.via)
+            self._audit([(new, commits.publish_annotated(new, None, described, source))])
         except S3Error as error:
             _require_committed(new.key, error)
 
@@ -257,13 +312,13 @@ def _reverts_encryption(newest: Version | None, copy: Version) -> bool:
     return (copy.encryption.kind, copy.encryption.key_id) != (newest.encryption.kind, newest.encryption.key_id)
 
 
-def commit_removals(store: Store, removals: Sequence[tuple[Removal, None, str]], via: str) -> None:
+def commit_removals(store: Store, bucket: Bucket, removals: Sequence[tuple[Removal, None, str]], via: str) -> None:
     """Commit removals in groups of WRITES_AT_ONCE. Raises: Outdated, Refused, S3Error."""
     for start in range(0, len(removals), WRITES_AT_ONCE):
         group = removals[start : start + WRITES_AT_ONCE]
-        outcomes = list(zip((each[0] for each in group), store.metadata.remove_all(group), strict=True))
+        outcomes = list(zip((each[0] for each in group), commits_to(store, bucket, via).remove_all(group), strict=True))
         records = (ObjectRecord.of_delete(removal.key, None, outcome) for removal, outcome in outcomes)
-        object_log.audit(store, DELETE, "DeleteObject", group[0][0].bucket, records, via)
+        object_log.audit(store, DELETE, "DeleteObject", bucket.name, records, via)
         for removal, outcome in outcomes:
             _require_committed(removal.key, outcome)
 

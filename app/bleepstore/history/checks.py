@@ -9,9 +9,10 @@ from bleepstore.core.buckets import object_lock
 from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.core.lifecycle import rules as lifecycle
 from bleepstore.core.store import Store
+from bleepstore.core.trash.settings import Pair
 from bleepstore.domain import quotas
 from bleepstore.domain.config.lifecycle import Rule, due_after
-from bleepstore.domain.config.names import LIFECYCLE
+from bleepstore.domain.config.names import LIFECYCLE, TRASH
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.object_lock import lock_for_new_object
 from bleepstore.domain.special_buckets import rules_of
@@ -27,9 +28,11 @@ def require_suitable(order: Order, source: Bucket) -> None:
     rules_of(source).require_history_allowed()
     if order.kind is Kind.REWIND:
         lookup.refuse_read_only(source)
-    if order.at_ms is not None and source.versioning is Versioning.UNVERSIONED:
-        raise Refused(f"The bucket {name} has never had versioning, so it has no history.")
-    if order.at_ms is not None and source.versioning is Versioning.SUSPENDED:
+    if order.at_ms is None or TRASH in source.documents:
+        return
+    if source.versioning is Versioning.UNVERSIONED:
+        raise Refused(f"The bucket {name} has never had versioning, and its trash is off, so it has no history.")
+    if source.versioning is Versioning.SUSPENDED:
         raise Refused(
             f"Versioning is suspended in the bucket {name}. Enable it first. Versions with the id null that were "
             "replaced meanwhile are lost."
@@ -38,12 +41,20 @@ def require_suitable(order: Order, source: Bucket) -> None:
 
 def gaps(store: Store, order: Order, source: Bucket) -> Iterator[str]:
     """Yield the reasons why the bucket may lack versions that existed at the requested time."""
-    if order.at_ms is None:
+    if order.at_ms is None or order.kind is Kind.RESTORE:
         return
     if order.at_ms < source.created_ms and not order.trusts_replicas:
         scope = f" that begins with {order.prefix!r}" if order.prefix else ""
         effect = f", so --delete takes every key{scope} for a new one and deletes it" if order.deletes else ""
         yield f"The bucket {source.name} was only created at {exact_time(source.created_ms)}{effect}."
+    if (kept_ms := _kept_since_ms(store, source)) is not None:
+        if order.at_ms >= kept_ms:
+            return
+        if source.versioning is not Versioning.ENABLED and order.at_ms >= source.created_ms:
+            yield (
+                f"The trash has all lost versions only since {exact_time(kept_ms)}. Keys that were deleted or "
+                "overwritten before that look as if they had been absent."
+            )
     for rule in _expiring(order, source):
         days = rule.noncurrent_days
         if days is None or due_after(order.at_ms, days, store.limits.lifecycle_day_s * 1_000) <= store.now_ms():
@@ -74,6 +85,8 @@ def obstacles(batch: Batch, checked: Progress) -> Iterator[str]:
     order = batch.job.order
     yield from gap_obstacles(store, order, batch.source)
     yield from denials(order, checked)
+    if order.kind is Kind.RESTORE:
+        yield from _nothing_to_restore(batch, checked)
     limited = {}
     size_bytes = checked.of("size_bytes")
     added = checked.of(Outcome.UNDELETED) + checked.of(Outcome.COPIED)
@@ -101,7 +114,9 @@ def warnings(batch: Batch, progress: Progress) -> Iterator[str]:
     source = batch.source
     if order.accepts_gaps:
         yield from gaps(store, order, source)
-    if not progress.of("keys"):
+    if order.kind is Kind.RESTORE:
+        yield from _about_restore(batch, progress)
+    elif not progress.of("keys"):
         scope = f" that begin with {order.prefix!r}" if order.prefix else ""
         yield f"The bucket has no keys{scope}."
     if count := progress.of("late_replicas"):
@@ -109,7 +124,7 @@ def warnings(batch: Batch, progress: Progress) -> Iterator[str]:
             f"Replicas of {count:,} of the keys are dated before that time, but arrived after it. They are ignored, and "
             "their keys are not deleted. If you trust their sender, as after a migration, add --trust-replica-times."
         )
-    if count := progress.of("later_nulls"):
+    if TRASH not in source.documents and (count := progress.of("later_nulls")):
         yield (
             f"Versioning was off during a later write to {count:,} of the keys. What such a write replaced is lost, so "
             "these keys may look as if they had been absent, or had an older version."
@@ -121,14 +136,48 @@ def warnings(batch: Batch, progress: Progress) -> Iterator[str]:
             f"The encryption of {count:,} of the objects has changed since that time. They get their earlier "
             "encryption back, or none, and need the keys of that time."
         )
-    if order.kind is Kind.FORK and source.versioning is not Versioning.ENABLED:
+    if order.kind is Kind.FORK and order.at_ms is None and source.versioning is not Versioning.ENABLED:
         yield f"Versioning is not enabled in {source.name}, so the fork is exact only if nobody writes there meanwhile."
-    if order.kind is Kind.REWIND and any(map(progress.of, (Outcome.RESTORED, Outcome.UNDELETED, Outcome.DELETED))):
-        lock = lock_for_new_object(None, object_lock.configuration(source), store.now_ms())
+    if order.kind is not Kind.FORK and any(map(progress.of, (Outcome.RESTORED, Outcome.UNDELETED, Outcome.DELETED))):
+        lock = lock_for_new_object(None, object_lock.configuration(batch.target), store.now_ms())
         if lock is not None and lock.until_ms is not None:
             yield f"New versions get the default retention: {lock.mode} until about {exact_time(lock.until_ms)[:10]}."
-        for rule in (each for each in _expiring(order, source) if each.is_enabled):
+        for rule in (each for each in _expiring(order, source) if each.is_enabled and order.kind is Kind.REWIND):
             yield f"The rewind supersedes versions, so the lifecycle rule {rule.id!r} will delete more of the history."
+
+
+def _kept_since_ms(store: Store, bucket: Bucket) -> int | None:
+    """Return the time since which the bucket's trash has every lost version, or None if it is off."""
+    pair = Pair.find(store.metadata, bucket.name) if TRASH in bucket.documents else None
+    if pair is None or pair.setting is None or pair.keep_s is None:
+        return None
+    return max(pair.setting.since_ms, store.now_ms() - pair.keep_s * 1_000)
+
+
+def _nothing_to_restore(batch: Batch, checked: Progress) -> Iterator[str]:
+    order = batch.job.order
+    if not checked.of("keys"):
+        scope = f" under {order.prefix!r}" if order.prefix else ""
+        since = "" if order.at_ms is None else f" since {exact_time(order.at_ms)}"
+        yield f"The trash of {order.bucket} has no entries{scope}{since}."
+    elif checked.of(Outcome.EARLIER) == checked.of("keys"):
+        yield f"All entries are from an earlier bucket named {order.bucket}. To restore them, add --earlier."
+
+
+def _about_restore(batch: Batch, progress: Progress) -> Iterator[str]:
+    order, target = batch.job.order, batch.target
+    if batch.job.scope is not None and batch.job.scope.creates and not order.target and progress.of("keys"):
+        yield (
+            f"The settings of {target.name} were deleted with it. It comes back without versioning, encryption or "
+            "rules, and with a policy that admits only root. To share it again, replace that policy."
+        )
+    if progress.of(Outcome.RESTORED) and target.versioning is not Versioning.ENABLED and TRASH not in target.documents:
+        yield f"The trash of {target.name} is off, so the objects that are overwritten there are lost."
+    if batch.source.name == order.bucket and batch.source.versioning is Versioning.ENABLED:
+        yield (
+            f"With versioning, ordinary deletes and overwrites put nothing into the trash. To undo those in "
+            f"{order.bucket}, use `bleepstore admin buckets rewind`."
+        )
 
 
 def _expiring(order: Order, bucket: Bucket) -> Iterator[Rule]:

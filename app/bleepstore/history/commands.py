@@ -5,17 +5,19 @@ from __future__ import annotations
 import secrets
 import time
 from contextlib import suppress
+from typing import Final
 
+from bleepstore.core.buckets.crud import check_new_name
 from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.core.store import Store
 from bleepstore.domain.config.forks import Fork, fork_of
 from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import ConditionalRequestConflict, InvalidArgument
-from bleepstore.domain.names import check_bucket_name, check_key
+from bleepstore.domain.names import check_key
 from bleepstore.domain.special_buckets.fork_rules import ForkRules
 from bleepstore.domain.types import Bucket
-from bleepstore.history import checks, fork, jobs
+from bleepstore.history import checks, fork, jobs, restore
 from bleepstore.history.callers import Caller
 from bleepstore.history.jobs import Job, Kind, Order, State
 from bleepstore.history.rounds import batch_for
@@ -23,15 +25,27 @@ from bleepstore.metadata.base import attempts_at
 from bleepstore.s3.access import denials
 from bleepstore.s3.request import S3Request
 
+ACTIONS: Final = {
+    Kind.REWIND: "admin:RewindBucket",
+    Kind.FORK: "admin:ForkBucket",
+    Kind.DISCARD: "admin:ForkBucket",
+    Kind.RESTORE: "admin:RestoreTrash",
+}
+
 
 def submit(request: S3Request, order: Order) -> Job:
     """Start a job for the request's caller, or return their identical job that is running. Raises: S3Error."""
     store = request.store
-    bucket = store.metadata.bucket(order.bucket)
-    action = "admin:RewindBucket" if order.kind is Kind.REWIND else "admin:ForkBucket"
-    job = Job(secrets.token_hex(8), order, Caller.of(request, int(time.time()), action), bucket.id, store.now_ms())
+    job = Job(secrets.token_hex(8), order, Caller.of(request, int(time.time()), ACTIONS[order.kind]), 0, store.now_ms())
     if running := jobs.running_like(store, job):
         return running
+    if order.kind is Kind.RESTORE:
+        job = job._replace(scope=restore.scope_of(request, job))
+        _check(store, job)
+        jobs.add(store, job)
+        return job
+    bucket = store.metadata.bucket(order.bucket)
+    job = job._replace(bucket_id=bucket.id)
     if order.kind is not Kind.DISCARD:
         _check(store, job)
     elif _require_fork(bucket).is_finished:
@@ -73,9 +87,11 @@ def _check(store: Store, job: Job) -> None:
     batch = batch_for(job, job.caller.request(store, job.id))
     batch.require_listing()
     if order.kind is Kind.FORK:
-        check_bucket_name(order.target)
+        check_new_name(store, order.target)
         batch.rights.require_creation()
         fork.require_free(store, order.target)
+    elif job.scope is not None and job.scope.creates:
+        batch.rights.require_creation()
     if order.is_dry_run:
         return
     if gaps := checks.gap_obstacles(store, order, batch.source):

@@ -65,7 +65,7 @@ class ForkBatch(Batch):
         if self.cut.at_ms == inf and copy.version_id == NULL_VERSION:
             self.likeness.load([found])
             with suppress(AccessDenied):
-                step = self.decide(KeyHistory(found or copy, at_cut=found))
+                step = self.decide(KeyHistory(copy.key, found, at_cut=found))
                 self.revised[copy.key] = step
                 return step.copy
         return super().substitute(copy, found)
@@ -143,7 +143,7 @@ def _remove(store: Store, bucket: Bucket, rows: Sequence[Version]) -> None:
         )
         for row in paced(rows)
     ]  # fmt: skip
-    commit_removals(store, removals, ForkBatch.via)
+    commit_removals(store, bucket, removals, ForkBatch.via)
 
 
 def _taken(bucket: Bucket) -> Refused:

@@ -1,4 +1,4 @@
-"""The records of rewinds, forks and discards. Each job is one system property, and another lists them, oldest first:
+"""The records of rewinds, forks, discards and restores. Each is a system property. Another lists them, oldest first:
 
 {JOB ID: the name of its bucket, or null once it has ended, …}
 """
@@ -35,6 +35,7 @@ class Kind(enum.StrEnum):
     REWIND = "rewind"
     FORK = "fork"
     DISCARD = "discard"
+    RESTORE = "restore"
 
 
 class State(enum.StrEnum):
@@ -55,6 +56,10 @@ class Outcome(enum.StrEnum):
     KEPT = "kept"  # it did not exist at the requested time, but is not deleted
     CONCURRENT = "concurrent"  # a client has written it since the job began
     DENIED = "denied"
+    EXISTS = "exists"  # a restore would have to overwrite another object
+    WAS_DELETED = "was_deleted"  # it had a delete marker before it lost versions
+    IN_HISTORY = "in_history"  # the bucket still has the wanted version, but as a noncurrent one
+    EARLIER = "earlier"  # its entries are from an earlier bucket of the same name
 
 
 COUNTS: Final = ("keys", *Outcome, "late_replicas", "narrowed_acls", "size_bytes", "inline_bytes")
@@ -65,8 +70,8 @@ class Order(NamedTuple):
 
     kind: Kind
     bucket: str
-    target: str = ""  # the fork that is made or discarded
-    at_ms: int | None = None  # None for a fork of the present
+    target: str = ""  # the fork that is made or discarded, or the other bucket that a restore fills
+    at_ms: int | None = None  # None for a fork of the present; a restore undoes the removals from this time on
     prefix: str = ""
     deletes: bool = False
     is_read_only: bool = False
@@ -74,11 +79,23 @@ class Order(NamedTuple):
     accepts_gaps: bool = False
     skips_denied: bool = False
     trusts_replicas: bool = False
+    overwrites: bool = False
+    takes_earlier: bool = False
 
     def conflicts_with(self, other: Order) -> bool:
         if self.is_dry_run or other.is_dry_run or (self.target or self.bucket) != (other.target or other.bucket):
             return False
         return bool(self.target) or self.prefix.startswith(other.prefix) or other.prefix.startswith(self.prefix)
+
+
+class Scope(NamedTuple):
+    """The buckets of a restore. They are known by their creation times, because names can pass to other buckets."""
+
+    trash_id: int
+    source_ms: int
+    target_ms: int
+    owner_id: str  # of the target
+    creates: bool = False  # whether the job creates the target
 
 
 class Example(NamedTuple):
@@ -123,6 +140,7 @@ class Job(NamedTuple):
     error: str = ""  # why it has failed or, while it runs, why it waits
     is_cancelled: bool = False
     ended_ms: int = 0
+    scope: Scope | None = None  # only a restore has one
 
     @property
     def has_ended(self) -> bool:
@@ -167,7 +185,7 @@ def add(store: Store, job: Job) -> None:
     def including(index: dict[str, str | None]) -> dict[str, str | None]:
         others = _running(store, [job_id for job_id, bucket in index.items() if bucket and job_id != job.id])
         if len(others) >= RUNNING_MAX:
-            raise OperationAborted(f"{RUNNING_MAX} rewinds and forks are running. Wait until one has ended.")
+            raise OperationAborted(f"{RUNNING_MAX} rewinds, forks and restores are running. Wait until one has ended.")
         for other in others:
             if job.order.conflicts_with(other.order):
                 raise OperationAborted(

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Iterable, Sequence
-from functools import partial
+from collections.abc import Iterable
 
-from bleepstore import runtime
 from bleepstore.domain.annotations import COUNT_MAX
 from bleepstore.domain.types import Version
 from bleepstore.metadata.base import MetadataStore
+from bleepstore.metadata.features.objects import read_each
 
 
 class Likeness:
@@ -17,36 +16,32 @@ class Likeness:
 
     def __init__(self, metadata: MetadataStore) -> None:
         self._metadata = metadata
-        self._digests: dict[int, bytes] = {}  # of each version's annotations, by sequence number; empty if it has none
+        self._digests: dict[tuple[str, int], bytes] = {}  # of each version's annotations; empty if it has none
 
     def load(self, versions: Iterable[Version | None]) -> None:
-        """Read the annotations' names and ETags for some versions of one bucket."""
-        if new := {each.sequence: each for each in versions if each is not None}:
-            rows = self._metadata.possibly_annotated(list(new.values()))
-            self._digests |= dict.fromkeys(new, b"") | dict(read_each(self._metadata, self._digest, rows))
+        """Read the annotations' names and ETags for some versions."""
+        new = {(each.bucket, each.sequence): each for each in versions if each is not None}
+        self._digests |= dict.fromkeys(new, b"")
+        for bucket in {name for name, _ in new}:
+            rows = self._metadata.possibly_annotated([each for each in new.values() if each.bucket == bucket])
+            self._digests |= read_each(self._metadata, self._digest, rows)
 
     def is_annotated(self, version: Version) -> bool:
-        return bool(self._digests[version.sequence])
+        return bool(self._digests[version.bucket, version.sequence])
 
     def is_same(self, first: Version, second: Version) -> bool:
         """Return whether both versions have the same content, metadata, tags and annotations. Dates may differ."""
-        return is_same_object(first, second) and self._digests[first.sequence] == self._digests[second.sequence]
+        digests = self._digests[first.bucket, first.sequence], self._digests[second.bucket, second.sequence]
+        return is_same_object(first, second) and digests[0] == digests[1]
 
-    def _digest(self, version: Version) -> tuple[int, bytes]:
+    def _digest(self, version: Version) -> tuple[tuple[str, int], bytes]:
         found = [(each.name, each.etag) for each in self._metadata.annotations(version, "", "", COUNT_MAX)]
-        return version.sequence, hashlib.blake2b(repr(found).encode()).digest() if found else b""
+        return (version.bucket, version.sequence), hashlib.blake2b(repr(found).encode()).digest() if found else b""
 
 
 def is_same_object(first: Version, second: Version) -> bool:
     """Like `Likeness.is_same`, but ignore annotations."""
     return first.etag == second.etag and _compared_fields(first) == _compared_fields(second)
-
-
-def read_each[T](metadata: MetadataStore, read: Callable[[Version], T], versions: Sequence[Version]) -> list[T]:
-    """Call `read` on each version, and return the results. Calls to a database server run concurrently."""
-    if metadata.is_remote:
-        return runtime.gather([partial(read, each) for each in versions], metadata.writes_at_once)
-    return [read(each) for each in runtime.paced(versions)]
 
 
 def _compared_fields(row: Version) -> tuple[object, ...]:

@@ -4,16 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from bleepstore.core.feed.describe import marker_state, removal_op_id, update_op_id
-from bleepstore.core.lifecycle.rules import written_here_ms
+from bleepstore.core.feed.describe import marker_state, removal_op_id
 from bleepstore.domain.acl import Acl, Grant
-from bleepstore.domain.annotations import COUNT_MAX
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.names import is_same_version_id
 from bleepstore.domain.types import Removal, Version
 from bleepstore.history.batches import Batch, Step, commit_removals
 from bleepstore.history.jobs import Outcome
-from bleepstore.history.likeness import is_same_object
 from bleepstore.history.timeline import Cut, KeyHistory
 from bleepstore.runtime import paced
 
@@ -29,18 +26,19 @@ class RewindBatch(Batch):
     def decide(self, history: KeyHistory) -> Step:
         newest = history.newest
         then = history.then
-        if self._is_own(newest):
+        if newest is not None and self._is_own(newest):
             newest = history.previous or newest  # an earlier attempt wrote `newest`, so repeat its decision
-        if then is None:
-            is_unchanged = newest.is_delete_marker
+        is_absent = newest is None or newest.is_delete_marker
+        if then is None or newest is None:
+            is_unchanged = is_absent and then is None
         else:
             is_unchanged = newest is then or self._is_as_before(newest, then)
         if is_unchanged:
             return Step(history, Outcome.UNCHANGED)
-        if written_here_ms(newest) > self.job.began_ms:
+        if history.removed_ms > self.job.began_ms if newest is None else self.is_concurrent(newest):
             return Step(history, Outcome.CONCURRENT)
         if then is not None:
-            outcome = Outcome.UNDELETED if newest.is_delete_marker else Outcome.RESTORED
+            outcome = Outcome.UNDELETED if is_absent else Outcome.RESTORED
             return self.copying(history, outcome, then.owner_id, self._acl(then, history.newest_object or then))
         if not self.job.order.deletes or history.has_late_replica:
             return Step(history, Outcome.KEPT)
@@ -51,16 +49,17 @@ class RewindBatch(Batch):
         copies = []
         removals = []
         for history, outcome, copy, _ in paced(steps):
-            if self._is_own(history.newest):
+            newest = history.newest
+            if newest is not None and self._is_own(newest):
                 if copy is not None:
-                    self._complete_annotations(history.newest, copy)
+                    self.complete_annotations(newest, copy)
             elif copy is not None:
-                copies.append((copy, history.newest))
-            elif outcome is Outcome.DELETED:
-                removals.append(self._removal(history.newest))
-        copies.sort(key=lambda pair: pair[1].sequence)  # in the table's order, each commit changes fewer pages
+                copies.append((copy, newest))
+            elif newest is not None and outcome is Outcome.DELETED:
+                removals.append(self._removal(newest))
+        copies.sort(key=lambda pair: (pair[1] or pair[0]).sequence)  # in the table's order, commits change fewer pages
         self.publish(copies, "CopyObject")
-        commit_removals(self.store, removals, self.via)
+        commit_removals(self.store, self.target, removals, self.via)
 
     def _is_own(self, row: Version) -> bool:
         return row.modified_ms > self.job.began_ms and is_same_version_id(row.version_id, self.version_id(row.key))
@@ -90,17 +89,6 @@ class RewindBatch(Batch):
             created_ms=self.now_ms(), replication=marker_state(bucket, key), guard=self.guard(newest),
         )  # fmt: skip
         return removal, None, removal_op_id(self.store, bucket, key, None, "DeleteObject")
-
-    def _complete_annotations(self, own: Version, source: Version) -> None:
-        """Copy any annotations that `own` lacks. A key-value engine copies them after the commit, and may crash."""
-        metadata = self.store.metadata
-        if is_same_object(own, source) and not self.likeness.is_same(own, source):
-            present = {each.name for each in metadata.annotations(own, "", "", COUNT_MAX)}
-            for each in metadata.annotations(source, "", "", COUNT_MAX):
-                if each.name in present:
-                    continue
-                if found := metadata.annotation(source, each.name):
-                    metadata.put_annotation(own, *found, update_op_id(self.store, own))
 
 
 def _is_granted(grant: Grant, acl: Acl | None, owner_id: str) -> bool:

@@ -108,6 +108,11 @@ class Rights:
             raise _denial(request, action)
 
 
+def is_root(request: S3Request) -> bool:
+    """Return whether the caller is root without restrictions, as everybody is if the server has no authentication."""
+    return not request.enforces_access or (request.principal.is_root and request.principal.member is None)
+
+
 def private_policy(bucket: str, creator: Principal) -> str:
     """Return a bucket policy that admits only root and `creator`.
 

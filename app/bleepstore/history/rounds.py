@@ -27,6 +27,7 @@ from bleepstore.domain.types import Bucket, Page
 from bleepstore.history import checks, fork, jobs
 from bleepstore.history.batches import Batch, Outdated, Step
 from bleepstore.history.jobs import Job, Kind, Outcome, Progress, State, log
+from bleepstore.history.restore import RestoreBatch
 from bleepstore.history.rewind import RewindBatch
 from bleepstore.history.timeline import KeyHistory
 from bleepstore.metadata.base import OutcomeUnknown
@@ -39,6 +40,8 @@ _SKIPPED: Final = (Outcome.DENIED, Outcome.CONCURRENT)
 
 def batch_for(job: Job, request: S3Request, own: Bucket | None = None) -> Batch:
     """Return a job's next batch. `own` is its fork, once that exists. Raises: S3Error if the job cannot go on."""
+    if job.order.kind is Kind.RESTORE:
+        return RestoreBatch(job, request)
     source = _bucket_of(request.store, job)
     if source is None:
         raise Refused(f"The bucket {job.order.bucket} has been deleted.")

@@ -1,15 +1,20 @@
-"""Finds the version that each key had at a given time."""
+"""Finds the version that each key had at a given time, in its bucket or in the bucket's trash."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
+from itertools import takewhile
 from math import inf
 from typing import NamedTuple
 
+from bleepstore.core import iterate
 from bleepstore.core.lifecycle.rules import written_here_ms
+from bleepstore.domain.trash import Kept, rank_of
 from bleepstore.domain.types import NULL_VERSION, Page, Version, VersionQuery
 from bleepstore.runtime import paced
+
+ListVersions = Callable[[VersionQuery], Page[Version]]
 
 
 class Cut(NamedTuple):
@@ -23,21 +28,25 @@ class Cut(NamedTuple):
         written_ms = row.modified_ms if self.trusts_replicas else written_here_ms(row)
         return not self.at_ms < written_ms < self.wrong_from_ms
 
+    def had(self, kept: Kept) -> bool:
+        """Return whether a lost version was still in its bucket at this point."""
+        written_ms = kept.entry.modified_ms if self.trusts_replicas else kept.entry.written_ms
+        return written_ms <= self.at_ms < kept.removed_ms
+
 
 @dataclass(slots=True)
 class KeyHistory:
     """The rows of one key that matter to a job, from its newest back to the one that was current at the cut."""
 
-    newest: Version
+    key: str
+    newest: Version | None = None  # None if only the trash has the key
     previous: Version | None = None  # the second-newest row, unless `newest` is the row at the cut
     newest_object: Version | None = None  # the newest row, back to `at_cut`, that is not a delete marker
     at_cut: Version | None = None
+    kept: Kept | None = None  # the entry that `at_cut` comes from, if it is in the trash
+    removed_ms: int = 0  # when the key last lost a version to the trash
     has_late_replica: bool = False  # a replica is dated before the cut, but arrived after it
     has_later_null: bool = False  # a later write without versioning may have replaced the row at the cut
-
-    @property
-    def key(self) -> str:
-        return self.newest.key
 
     @property
     def then(self) -> Version | None:
@@ -59,22 +68,55 @@ class KeyHistory:
         elif row.version_id == NULL_VERSION:
             self.has_later_null = True
 
+    def add_lost(self, kept: Kept, cut: Cut) -> None:
+        """Take one of the key's entries into account, after all its rows. The order of the entries does not matter."""
+        self.removed_ms = max(self.removed_ms, kept.removed_ms)
+        if cut.had(kept) and not (self.kept is None and kept.is_of(self.at_cut)):
+            best = self.kept.rank if self.kept else self.at_cut and rank_of(self.at_cut)
+            if best is None or kept.rank > best:
+                self.take(kept)
 
-def page_at(list_versions: Callable[[VersionQuery], Page[Version]], query: VersionQuery, cut: Cut) -> Page[KeyHistory]:
+    def take(self, kept: Kept) -> None:
+        self.kept, self.at_cut = kept, kept.as_it_was()
+
+
+def page_at(list_versions: ListVersions, query: VersionQuery, cut: Cut) -> Page[KeyHistory]:
     """Return the history of each key in a page of versions. The next page starts after the result's `last`."""
     page = list_versions(query)
     found: list[KeyHistory] = []
     for row in paced(page.entries):
-        if not found or found[-1].newest.key != row.key:
-            found.append(KeyHistory(row))
+        if not found or found[-1].key != row.key:
+            found.append(KeyHistory(row.key, row))
         found[-1].add(row, cut)
-    if found:
-        # The page may have ended among the last key's versions, before the one at the cut.
-        last = found[-1]
-        rest = page
-        while last.at_cut is None and rest.is_truncated and rest.last == last.key:
-            rest = list_versions(replace(query, prefix=rest.last, after=rest.last, after_version_id=rest.last_id))
-            for row in paced(rest.entries):
-                if row.key == last.key:
-                    last.add(row, cut)
+    # The page may have ended among the last key's versions, before the one at the cut.
+    for row in paced(rest_of_key(list_versions, query, page) if found and found[-1].at_cut is None else ()):
+        found[-1].add(row, cut)
+        if found[-1].at_cut is not None:
+            break
     return Page(tuple(found), page.common_prefixes, page.is_truncated, page.last)
+
+
+def with_trash(
+    live: Page[KeyHistory], list_versions: ListVersions, query: VersionQuery, cut: Cut, created_ms: int
+) -> Page[KeyHistory]:
+    """Add the entries of the bucket created at `created_ms` to a page. `query` is the page's, but names the trash.
+
+    Read the page first: a version that is lost meanwhile is then found in at least one of the two.
+    """
+    page = list_versions(query)
+    ends = [each.last for each in (live, page) if each.is_truncated]
+    last = min(ends, default=None)  # the order of code points is that of UTF-8
+    found = {each.key: each for each in live.entries if last is None or each.key <= last}
+    rest: Iterable[Version] = rest_of_key(list_versions, query, page) if last == page.last else ()
+    for rows in (page.entries, rest):
+        for kept in map(Kept.of, paced(row for row in rows if last is None or row.key <= last)):
+            if kept.entry.bucket_created_ms == created_ms:
+                found.setdefault(kept.row.key, KeyHistory(kept.row.key)).add_lost(kept, cut)
+    return Page(tuple(found[key] for key in sorted(found)), (), bool(ends), last or "")
+
+
+def rest_of_key(list_versions: ListVersions, query: VersionQuery, page: Page[Version]) -> Iterator[Version]:
+    """Yield the rows of a page's last key that did not fit into it."""
+    if page.is_truncated:
+        rest = replace(query, prefix=page.last, after=page.last, after_version_id=page.last_id)
+        yield from takewhile(lambda row: row.key == page.last, iterate.entries(list_versions, rest))

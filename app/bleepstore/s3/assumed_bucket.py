@@ -14,7 +14,7 @@ from copy import copy
 from typing import Final
 
 from bleepstore.core import lookup
-from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.config.names import READ_ONLY, TRASH
 from bleepstore.domain.errors import NoSuchBucket, S3Error
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.s3.parsing.body import RequestPayload
@@ -32,8 +32,13 @@ def attempt(request: S3Request, bucket: Bucket, serve: Callable[[S3Request], S3R
         return None
     assuming = copy(request)
     assuming.looked_up = Lookup(bucket, None)
-    # A read-only bucket may write through to its origin, which changes before any commit checks the assumption.
-    if READ_ONLY in bucket.documents or (payload.size_bytes and not _is_encrypted(assuming)):
+    # A read-only bucket may write through to its origin, which changes before any commit checks the assumption. A
+    # trash is written before that commit too.
+    if (
+        READ_ONLY in bucket.documents
+        or TRASH in bucket.documents
+        or (payload.size_bytes and not _is_encrypted(assuming))
+    ):
         return None
     request.make_payload = assuming.make_payload = payload.repeatable()
     token = lookup.ASSUMED_BUCKET.set(bucket)

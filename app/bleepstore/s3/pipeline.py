@@ -35,6 +35,7 @@ from bleepstore.domain.errors import (
 )
 from bleepstore.domain.names import READER_HEADER, bucket_of_host, check_key, new_request_id
 from bleepstore.domain.slashes import DOCUMENT as SLASHES
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.s3 import assumed_bucket, minio_headers, request_filters, slashes
 from bleepstore.s3.access.authorize import authorise, look_up_target
@@ -480,9 +481,11 @@ def _admit_and_report(request: S3Request, on_authorised: Callable[[S3Request], N
 
 
 def _write(request: S3Request) -> S3Response:
-    changes_objects = request.target.key is not None or request.rule.operation == "DeleteObjects"
-    if changes_objects and request.looked_up is not None and not request.rule.authorises_itself:
-        operation = request.rule.operation
-        require_writable(request.store, request.looked_up.bucket, None if operation in _WRITTEN_THROUGH else operation)
+    found, operation = request.looked_up, request.rule.operation
+    if found is not None and documents.READ_ONLY in found.bucket.documents and not request.rule.authorises_itself:
+        if request.target.key is not None or operation == "DeleteObjects":
+            require_writable(request.store, found.bucket, None if operation in _WRITTEN_THROUGH else operation)
+        else:
+            rules_of(found.bucket).require_configurable()
     response: S3Response = call_writing(request, request.rule.view)
     return response

@@ -16,6 +16,7 @@ from bleepstore.core.buckets.crud import BucketSpec, create_bucket, delete_bucke
 from bleepstore.core.objects import annotations, multipart, read, write
 from bleepstore.core.store import Limits
 from bleepstore.domain.payload import BytesPayload
+from bleepstore.domain.quotas import ROOT_ID
 from bleepstore.domain.types import Versioning
 from bleepstore.history import batches, commands, jobs, task
 from bleepstore.history.callers import Caller
@@ -120,7 +121,7 @@ class Workbench:
 
     def _read(self, row):
         if row.content.is_inline:
-            row = self.metadata.look_up(row.bucket, row.key, inline=True).version
+            row = self.metadata.look_up(row.bucket, row.key, row.version_id, inline=True).version
         body = b"".join(read.chunks(read.open_content(self.store, row, 0, row.size_bytes)))
         names = [each.name for each in annotations.page(self.store, row, "", "", 10)[0]]
         return Object(body, row.tags, tuple((name, annotations.get(self.store, row, name, None)[1]) for name in names))
@@ -133,7 +134,7 @@ class Workbench:
         if kind is Kind.FORK:
             fields.setdefault("target", self.name())
         self.tick()
-        request = Caller("root", OWNER).request(store or self.rows_only, "request")
+        request = Caller("root", ROOT_ID if kind is Kind.RESTORE else OWNER).request(store or self.rows_only, "request")
         return commands.submit(request, Order(kind, **{"bucket": self.bucket} | fields))
 
     def finish(self, job, store=None):
@@ -143,7 +144,7 @@ class Workbench:
 
     def run(self, kind, **fields):
         job = self.finish(self.submit(kind, **fields))
-        assert (job.state, job.error) == (State.DONE, "")
+        assert (job.state, job.error) == (State.DONE, ""), job.error
         return job
 
 

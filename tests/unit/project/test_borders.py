@@ -58,6 +58,7 @@ PARTS = {
     "TLS": "server.certificate server.http.tls_connection util.pem",
     "the welcome of --dev": "server.welcome",
     "traces": "observe.traces",
+    "trash": "core.trash domain.special_buckets.trash_rules domain.trash",
     "watching": "watching.answering watching.asking watching.records",
     "YAML": "config.sources.yaml_file",
     # What a short command, or a cluster's supervisor, does without.

@@ -25,12 +25,13 @@ ADMIN_ACTIONS: Final = tuple(
     for name in (
         "AddUserToGroup", "AttachUserOrGroupPolicy", "ConfigUpdate", "CreatePolicy", "CreateServiceAccount",
         "CreateUser", "DataUsageInfo", "DeletePolicy", "DeleteUser", "DisableGroup", "DisableUser", "DropEvents",
-        "EnableGroup", "EnableUser", "ExportIAM", "ForkBucket", "GetBucketOrigin", "GetBucketQuota", "GetBucketTarget",
-        "GetGroup", "GetPolicy", "GetUser", "ImportBucketMetadata", "InventoryControl", "ListGroups",
-        "ListServiceAccounts", "ListTemporaryAccounts", "ListUserPolicies", "ListUsers", "Prometheus", "ReadAuditLog",
-        "ReadEvents", "RemoveServiceAccount", "RemoveUserFromGroup", "ResendEvents", "RewindBucket", "ServerInfo",
-        "ServerTrace", "ServiceRestart", "ServiceStop", "SetBucketOrigin", "SetBucketQuota", "SetBucketTarget",
-        "StorageInfo", "ThawBucket", "UpdatePolicyAssociation", "UpdateServiceAccount",
+        "EmptyTrash", "EnableGroup", "EnableUser", "ExportIAM", "ForkBucket", "GetBucketOrigin", "GetBucketQuota",
+        "GetBucketTarget", "GetGroup", "GetPolicy", "GetUser", "ImportBucketMetadata", "InventoryControl", "ListGroups",
+        "ListServiceAccounts", "ListTemporaryAccounts", "ListTrash", "ListUserPolicies", "ListUsers", "Prometheus",
+        "ReadAuditLog", "ReadEvents", "RemoveServiceAccount", "RemoveUserFromGroup", "ResendEvents", "RestoreTrash",
+        "RewindBucket", "ServerInfo", "ServerTrace", "ServiceRestart", "ServiceStop", "SetBucketOrigin",
+        "SetBucketQuota", "SetBucketTarget", "SetTrash", "StorageInfo", "ThawBucket", "UpdatePolicyAssociation",
+        "UpdateServiceAccount",
     )
 )  # fmt: skip
 

@@ -3,16 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from bleepstore.core.store import Store
 from bleepstore.domain import quotas
+from bleepstore.domain.config.names import TRASH
 from bleepstore.domain.errors import InvalidArgument, QuotaExceeded
 from bleepstore.domain.identity_errors import NoSuchEntity
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.quotas import LIMIT_MAX, NO_LIMITS, Growth, Limits, Quota
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Upload
+from bleepstore.util.lazy_import import LazyModule
+
+if TYPE_CHECKING:
+    from bleepstore.core.trash import settings as trash
+else:
+    trash = LazyModule("bleepstore.core.trash.settings")
 
 PRECHECK_MIN_BYTES: Final = 1 << 20  # for bodies of this size or more, the quota is checked before the body is received
 UPLOADS_MAX: Final = 10_000  # unfinished uploads under one limit on bytes; each write under that limit reads them
@@ -94,7 +101,12 @@ def require_room_for_upload(store: Store, bucket: Bucket, user_id: str | None) -
 
 
 def _limited(store: Store, bucket: Bucket, user_id: str | None) -> Iterator[str | None]:
-    """Yield None if the bucket has a limit on bytes, and then `user_id` if that user has one."""
+    """Yield None if the bucket has a limit on bytes, and then `user_id` if that user has one.
+
+    Raises: QuotaExceeded if the bucket's trash is too large.
+    """
+    if TRASH in bucket.documents:
+        trash.require_room(store, bucket)
     if quotas.limits_of(bucket).max_bytes is not None:
         yield None
     if user_id is not None and store.metadata.user_limits(user_id).max_bytes is not None:

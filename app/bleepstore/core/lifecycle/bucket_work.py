@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from bleepstore import runtime
 from bleepstore.core import iterate, object_log, replication_progress as progress
 from bleepstore.core.access_logs import config as access_logs
+from bleepstore.core.commits import commits_to
 from bleepstore.core.feed.describe import op_id, removal_op_id
 from bleepstore.core.lifecycle import transitions
 from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS, Scan
@@ -258,7 +259,7 @@ class BucketWork:
             raise RulesChanged
         # The generation must come from the same read as the rules compared above, or a rule change could be missed.
         removals = [self._removal(deletion, bucket.generation) for deletion in deletions]
-        outcomes = self._metadata.remove_all(
+        outcomes = commits_to(self._store, bucket, LIFECYCLE).remove_all(
             [
                 (each, None, removal_op_id(self._store, bucket, each.key, each.version_id, LIFECYCLE))
                 for each in removals

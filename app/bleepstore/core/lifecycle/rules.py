@@ -79,6 +79,7 @@ class LifecycleReport:
     uploads_aborted: int = 0
     objects_moved: int = 0
     objects_restored: int = 0
+    trash_expired: int = 0
 
 
 class Evaluation(NamedTuple):

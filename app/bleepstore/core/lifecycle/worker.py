@@ -24,7 +24,7 @@ from bleepstore.core.lifecycle.rules import LifecycleReport, configuration
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config.lifecycle import DOCUMENT, Configuration
-from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.config.names import READ_ONLY, TRASH_OF
 from bleepstore.domain.errors import InternalError, NoSuchBucket
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata.base import MetadataUnavailable
@@ -32,8 +32,10 @@ from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
     from bleepstore.core.lifecycle import bucket_work
+    from bleepstore.core.trash import expiry
 else:
     bucket_work = LazyModule("bleepstore.core.lifecycle.bucket_work")
+    expiry = LazyModule("bleepstore.core.trash.expiry")
 
 LEASE: Final = "lifecycle"
 EVERY_S: Final = 60.0
@@ -114,12 +116,13 @@ class LifecycleRunner(Background):
     def _names(self) -> Iterator[str]:
         """Yield the names of the buckets to visit in this round, in ascending order.
 
-        A bucket is included if it has lifecycle rules, or if any of its keys is scheduled to be evaluated again.
+        A bucket is included if it has lifecycle rules or is a trash, or if any of its keys is scheduled to be evaluated again.
         """
         metadata = self._store.metadata
         reminded = iterate.names(metadata.reminded, BUCKETS_PAGE)
         yield from heapq.merge(
             iterate.names(partial(metadata.configured, DOCUMENT), BUCKETS_PAGE),
+            iterate.names(partial(metadata.configured, TRASH_OF), BUCKETS_PAGE),
             (name for name in reminded if DOCUMENT not in self._documents_of(name)),
         )
 
@@ -138,12 +141,18 @@ class LifecycleRunner(Background):
         except InternalError:
             self._log.exception("lifecycle.unreadable", extra={"bucket": name})  # the bucket is skipped
             return
-        if READ_ONLY in bucket.documents:  # a fork, whose inherited restores wait until it is writable
-            return
         try:
-            yield from self._rules_of(bucket, rules, cursors)
+            if TRASH_OF in bucket.documents:
+                yield from self._expire(bucket, cursors.of(bucket.id, ""))
+            elif READ_ONLY not in bucket.documents:  # a fork's inherited restores wait until it is writable
+                yield from self._rules_of(bucket, rules, cursors)
         except NoSuchBucket, bucket_work.RulesChanged:
             return  # the next round uses the bucket's new state
+
+    def _expire(self, trash: Bucket, positions: dict[str, int | str]) -> Iterator[None]:
+        for cursor in expiry.expire(self._store, trash, self._date_ms, int(positions.get(TRASH_OF, 0)), self.report):
+            positions[TRASH_OF] = cursor
+            yield
 
     def _rules_of(self, bucket: Bucket, rules: Configuration, cursors: ScanCursors) -> Iterator[None]:
         work = bucket_work.BucketWork(self._store, bucket, rules, self._date_ms, self.report, self.renewing)

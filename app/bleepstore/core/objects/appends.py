@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from bleepstore import runtime
 from bleepstore.core.buckets import object_lock
+from bleepstore.core.commits import commits_to
 from bleepstore.core.feed.describe import op_id, replication_state
 from bleepstore.core.integrity.expected import is_md5_etag
 from bleepstore.core.iterate import parts_of
@@ -129,7 +130,7 @@ def _publish(
         try:
             append = _next(store, bucket, version, base, received, condition)._replace(writer=writer)
             operation = op_id(store, bucket, version.key, size_bytes=append.size_bytes, etag=append.etag)
-            published = store.metadata.append(append, operation)
+            published = commits_to(store, bucket).append(append, operation)
         except OutcomeUnknown:
             raise
         except S3Error as error:

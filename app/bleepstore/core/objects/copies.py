@@ -19,6 +19,7 @@ from bleepstore.core.objects.read import chunks, open_content, verify_inline
 from bleepstore.core.objects.write import NewObject, Stored, publish, publish_received, put_through
 from bleepstore.core.store import COPY_MAX_BYTES, Store
 from bleepstore.domain.appends import RUNS_MAX
+from bleepstore.domain.config.names import TRASH_HEADER
 from bleepstore.domain.digests import Digests
 from bleepstore.domain.encryption import BUCKET_KEY, Encryption, bucket_key_in
 from bleepstore.domain.errors import InternalError, InvalidRequest
@@ -228,7 +229,8 @@ def apply_copy_directives(new: NewObject, source: Version, *, attributes: bool, 
     """
     if attributes:
         own = new.attributes
-        headers = (*(each for each in source.attributes.headers if each[0] != BUCKET_KEY), *bucket_key_in(own.headers))
+        copied = (each for each in source.attributes.headers if each[0] not in (BUCKET_KEY, TRASH_HEADER))
+        headers = (*copied, *bucket_key_in(own.headers))
         kept = source.attributes._replace(
             headers=headers, storage_class=own.storage_class, website_redirect=own.website_redirect, restored=None
         )

@@ -7,6 +7,7 @@ import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from bleepstore.core.commits import commits_to
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.feed.describe import bucket_of, op_id, replication_state
 from bleepstore.core.integrity.expected import is_md5_etag
@@ -233,7 +234,7 @@ def complete_upload(
             store, found, key, size_bytes=new.size_bytes, etag=new.etag, upload_id=upload_id, attributes=new.attributes
         )
         try:
-            published = (write_through(store, found) or store.metadata).publish(new, condition, operation)
+            published = (write_through(store, found) or commits_to(store, found)).publish(new, condition, operation)
         except ConditionalRequestConflict, NoSuchUpload:
             # After the part rows were read, another request added parts or completed the upload. Read them again.
             continue

@@ -10,6 +10,7 @@ from contextlib import suppress
 
 from bleepstore.core import object_log
 from bleepstore.core.buckets import object_lock, origin_rules
+from bleepstore.core.commits import commits_to
 from bleepstore.core.feed.describe import marker_state, op_id, replication_state
 from bleepstore.core.lifecycle.transitions import schedule_restore_rechecks
 from bleepstore.core.store import Store
@@ -53,7 +54,7 @@ def rename_object(
     schedule_restore_rechecks(store, bucket, [(seen, key)] if seen else [])
     size_bytes, etag = (None, "") if seen is None else (seen.size_bytes, seen.etag)
     operation = op_id(store, bucket, source, key, subject="current", size_bytes=size_bytes, etag=etag)
-    published = store.metadata.rename([rename], operation)[0]
+    published = commits_to(store, bucket).rename([rename], operation)[0]
     object_log.audit(store, object_records.DELETE, "RenameObject", bucket.name, _deleted(store, bucket, [seen]))
     return published
 
@@ -73,7 +74,9 @@ def rename_objects(
         for version, key in pairs
     ]
     keys = [key for rename in renames for key in (rename.source, rename.key)]
-    results = store.metadata.rename(renames, op_id(store, bucket, *keys, subject="current", operation="RenameObject"))
+    results = commits_to(store, bucket).rename(
+        renames, op_id(store, bucket, *keys, subject="current", operation="RenameObject")
+    )
     written = (ObjectRecord.of_write(key, old.size_bytes, new) for (old, key), new in zip(pairs, results, strict=True))
     object_log.audit(store, object_records.WRITE, "RenameObject", bucket.name, written, "command")
     deleted = _deleted(store, bucket, (old for old, _ in pairs))

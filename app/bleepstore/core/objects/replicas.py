@@ -12,6 +12,7 @@ from dataclasses import dataclass, fields, replace
 from typing import Final, NamedTuple
 
 from bleepstore.core.buckets import object_lock
+from bleepstore.core.commits import commits_to
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.feed.describe import REQUEST, op_id, update_op_id
 from bleepstore.core.objects import ingest
@@ -233,7 +234,7 @@ def publish(
     attributes = new.attributes._replace(restored=None, replication=state.dump())
     new = new._replace(attributes=attributes, lock=lock, is_replica=True)
     try:
-        return store.metadata.publish(new, condition, operation)
+        return commits_to(store, bucket, "replica").publish(new, condition, operation)
     except PreconditionFailed:
         if condition is not None:
             raise

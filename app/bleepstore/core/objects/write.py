@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from bleepstore.core.buckets.object_lock import locked_error
 from bleepstore.core.buckets.quotas import PRECHECK_MIN_BYTES, require_room
+from bleepstore.core.commits import commits_to
 from bleepstore.core.encryption.selection import is_md5
 from bleepstore.core.feed.describe import bucket_of, marker_state, op_id, removal_op_id, replication_state
 from bleepstore.core.hooks import WriteThrough
@@ -172,8 +173,8 @@ def publish(
             version = version._replace(attributes=new.attributes._replace(replication=state))
         operation = op_id(store, bucket, new.key, size_bytes=size_bytes, etag=etag, attributes=new.attributes)
         if new.annotated is not None:
-            return store.metadata.publish_annotated(version, condition, operation, new.annotated)
-        return store.metadata.publish(version, condition, operation)
+            return commits_to(store, bucket).publish_annotated(version, condition, operation, new.annotated)
+        return commits_to(store, bucket).publish(version, condition, operation)
     except OutcomeUnknown:
         raise
     except S3Error:
@@ -201,7 +202,7 @@ def delete_object(
             raise outcome
         return outcome
     try:
-        return store.metadata.remove(*_removal(store, found, owner_id, target, now_ms, date_ms))
+        return commits_to(store, found).remove(*_removal(store, found, owner_id, target, now_ms, date_ms))
     except ObjectLocked:
         raise locked_error(now_ms, date_ms) from None
 
@@ -220,7 +221,7 @@ def delete_objects(
 ) -> Sequence[Removed | S3Error]:
     """Delete many objects. Return a result or an error for each target, in the same order."""
     now_ms, date_ms, found = store.now_ms(), store.date_ms(), bucket_of(store, bucket)
-    outcomes = (write_through(store, found) or store.metadata).remove_all(
+    outcomes = (write_through(store, found) or commits_to(store, found)).remove_all(
         [_removal(store, found, owner_id, each, now_ms, date_ms) for each in paced(targets)]
     )
     return [locked_error(now_ms, date_ms) if isinstance(each, ObjectLocked) else each for each in outcomes]

@@ -20,10 +20,15 @@ ORIGIN_FINDINGS: Final = "origin_findings"
 ORIGIN_WRITES: Final = "origin_writes"
 FORK: Final = "fork"
 RECOVERED: Final = "recovered"  # the bucket holds objects whose owner is unknown; the text names the command
+TRASH: Final = "trash"  # the bucket's trash is on; also the operation in the change feed for a trash's own changes
+TRASH_OF: Final = "trash_of"  # the bucket is a trash
 READ_ONLY: Final = "read_only"  # its text says why, after "The bucket is read-only, because"
 
 FIRST_SCAN: Final = "origin-index"  # the operation in the change feed for an origin's first scan
-WITHOUT_EVENTS: Final = (FIRST_SCAN, FORK)
+WITHOUT_EVENTS: Final = (FIRST_SCAN, FORK, TRASH)
+
+TRASH_SUFFIX: Final = "--trash"  # of the name of a bucket that is a trash
+TRASH_HEADER: Final = "x-bleepstore-trash"  # the stored header that describes an entry of a trash
 
 # The elements with which MinIO exempts keys or deletions from versioning. This server has no such exceptions.
 MINIO_VERSIONING_ELEMENTS: Final = ("ExcludedPrefixes", "ExcludeFolders", "PurgeOnDelete")

@@ -41,6 +41,12 @@ class BucketRules:
     def require_history_allowed(self) -> None:
         """Call this before rewinding or forking the bucket."""
 
+    def require_trash_allowed(self) -> None:
+        pass
+
+    def require_configurable(self) -> None:
+        """Call this before changing any of the bucket's settings."""
+
     def may_be_stale(self, version: Version) -> bool:
         """Return whether only the origin can tell if a version is still its object's present state."""
         return False

@@ -30,6 +30,9 @@ class ForkRules(BucketRules):
     def require_history_allowed(self) -> None:
         self.require_finished()
 
+    def require_trash_allowed(self) -> None:
+        self.require_finished()
+
     def require_finished(self, error: type[S3Error] = InvalidBucketState) -> None:
         if self.fork and not self.fork.is_finished:
             raise error(

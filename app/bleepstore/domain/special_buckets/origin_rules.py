@@ -69,6 +69,11 @@ class AttachedRules(DetachedRules):
             f"The bucket {self._name} needs its origin. Run `bleepstore admin origin detach {self._name}` first."
         )
 
+    def require_trash_allowed(self) -> None:
+        raise InvalidBucketState(
+            f"A bucket with an origin cannot have a trash. Run `bleepstore admin origin detach {self._name}` first."
+        )
+
     def may_be_stale(self, version: Version) -> bool:
         return self._found.is_scanned and bool(version.content.origin_ref or not version.size_bytes)
 
@@ -106,6 +111,9 @@ class WritableRules(AttachedRules):
 
     def require_history_allowed(self) -> None:
         raise _lacks("rewinds or forks")
+
+    def require_trash_allowed(self) -> None:
+        raise _lacks("a trash")
 
 
 def _lacks(feature: str) -> InvalidBucketState:

@@ -21,6 +21,8 @@ ORIGIN_MARK = "@"  # starts a reference to bytes that are in the bucket's origin
 
 NULL_VERSION = "null"
 
+ANY_SEQUENCE = -1  # as `Guard.newest`: only the bucket must be unchanged
+
 
 @frozen_dataclass
 class FileSpan:
@@ -130,7 +132,7 @@ class Content(NamedTuple):
 
 
 class Guard(NamedTuple):
-    """What the server's own job has read before it changes a key. The commit fails if any of that has changed.
+    """What the server has read before it changes a key. The commit fails if any of that has changed.
 
     Only a commit with a guard may change a read-only bucket.
     """
@@ -138,6 +140,9 @@ class Guard(NamedTuple):
     bucket_id: int
     generation: int
     newest: int | None  # the key's highest sequence number, or None if it has neither a version nor a delete marker
+
+    def matches(self, bucket_id: int, generation: int, newest: int | None) -> bool:
+        return (self.bucket_id, self.generation) == (bucket_id, generation) and self.newest in (newest, ANY_SEQUENCE)
 
 
 class Replacement(NamedTuple):

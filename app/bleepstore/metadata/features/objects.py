@@ -37,12 +37,13 @@ class ObjectMethods(ABC):
 
     Once an engine has found the bucket, it makes these checks before all others, in the commit:
 
-     * A publish or removal with a `Guard` raises PreconditionFailed unless the guard matches. Replicas have no guard.
-     * If the bucket has the document READ_ONLY, a publish or removal without a guard raises BucketReadOnly. So do
-       `append`, `rename`, `create_upload`, `put_annotation`, `delete_annotation`, and an `update_version` that changes
-       more than the replication state. A `create_upload` or `update_version` with `is_written_through` is exempt.
+     * A publish, removal, append or rename with a `Guard` raises PreconditionFailed unless the guard matches.
+     * If the bucket has the document READ_ONLY, one without a guard raises BucketReadOnly. So do `create_upload`,
+       `put_annotation`, `delete_annotation`, and an `update_version` that changes more than the replication state. A
+       `create_upload` or `update_version` with `is_written_through` is exempt.
     """
 
+    is_remote: bool
     writes_at_once: int
 
     @abstractmethod
@@ -114,7 +115,7 @@ class ObjectMethods(ABC):
             self.publish(new, None, secrets.token_hex(16))
 
     def publish_each(self, versions: Sequence[tuple[NewVersion, str]]) -> Sequence[Published | S3Error]:
-        """Publish versions of different keys, each with its operation id. Return the outcomes as `remove_all` does.
+        """Publish versions, each with its operation id. Return the outcomes as `remove_all` does.
 
         The versions may be committed in any order. An engine should override this method if it can batch the work.
         """
@@ -218,6 +219,13 @@ class ObjectMethods(ABC):
         """Like `sum_objects`, for noncurrent versions and all delete markers. Any page may be empty."""
         page = self.list_versions(replace(query, limit=min(query.limit, LISTED_ROWS_MAX)), brief=True)
         return sums.of_old_versions(page, query.prefix, depth)
+
+
+def read_each[S, T](metadata: ObjectMethods, read: Callable[[S], T], subjects: Sequence[S]) -> list[T]:
+    """Call `read` on each subject, and return the results. Calls to a database server run concurrently."""
+    if metadata.is_remote and len(subjects) > 1:
+        return runtime.gather([partial(read, each) for each in subjects], metadata.writes_at_once)
+    return [read(each) for each in runtime.paced(subjects)]
 
 
 def _outcomes[T](writes: Sequence[Callable[[], T]], concurrent_max: int) -> list[T | S3Error]:

@@ -14,7 +14,7 @@ from bleepstore.domain.errors import ConditionalRequestConflict, ObjectLocked
 from bleepstore.domain.renames import inherited_lock
 from bleepstore.domain.types import NULL_VERSION, Content, NewVersion, Published, UploadState, Version, Versioning
 from bleepstore.metadata.kv import layout
-from bleepstore.metadata.kv.key_rows import History, check_writable
+from bleepstore.metadata.kv.key_rows import History, check_guard
 from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.rename import Renames
 from bleepstore.metadata.kv.rows import UploadRow, dump_part, dump_upload, load_upload
@@ -30,8 +30,8 @@ class Appends(Renames):
 
     def _append_part(self, append: Append, op_id: str) -> Published:
         tx, row = self._change_in(append.bucket)
-        check_writable(row)
         history = History(tx, row, append.key)
+        check_guard(append.guard, history)
         is_enabled = row.bucket.versioning is Versioning.ENABLED
         replaced = history.same(append.version_id) if is_enabled else history.named(NULL_VERSION)
         if replaced is not None and is_enabled:

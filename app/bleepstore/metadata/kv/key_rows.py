@@ -213,7 +213,7 @@ def check_guard(guard: Guard | None, history: History) -> None:
     bucket, head = history.row.bucket, history.head
     if guard is None:
         check_writable(history.row)
-    elif guard != (bucket.id, bucket.generation, head.sequence if head else None):
+    elif not guard.matches(bucket.id, bucket.generation, head.sequence if head else None):
         raise PreconditionFailed
 
 

@@ -11,7 +11,7 @@ from bleepstore.domain.renames import TOKEN_WINDOW_MS, Rename, inherited_lock
 from bleepstore.domain.types import NULL_VERSION, NewVersion, Published, Removal, Version, Versioning
 from bleepstore.metadata.kv import layout
 from bleepstore.metadata.kv.annotations import KeyedAnnotations
-from bleepstore.metadata.kv.key_rows import History, check_writable
+from bleepstore.metadata.kv.key_rows import History, check_guard
 from bleepstore.metadata.kv.keyspace import Transaction
 from bleepstore.metadata.kv.lifecycle import remind_of
 from bleepstore.metadata.kv.objects import Objects
@@ -29,11 +29,11 @@ class Renames(Objects, KeyedAnnotations):
 
     def _rename(self, rename: Rename, op_id: str) -> Published:
         tx, row = self._change_in(rename.bucket)
-        check_writable(row)
+        source, target = History(tx, row, rename.source), History(tx, row, rename.key)
+        check_guard(rename.guard, target)
         known = _known(tx, rename)
         if known is not None:
             return known
-        source, target = History(tx, row, rename.source), History(tx, row, rename.key)
         is_enabled = row.bucket.versioning is Versioning.ENABLED
         replaced = target.same(rename.version_id) if is_enabled else target.named(NULL_VERSION)
         if replaced is not None and is_enabled:

@@ -16,10 +16,10 @@ from bleepstore.metadata.sql.objects import (
     CONDITION,
     DROP_DOOMED,
     FOUND_FOR_PUBLISH,
+    GUARD,
     MODIFIED_MS,
     PUBLISHED_BEFORE,
     protected,
-    read_only_check,
 )
 from bleepstore.metadata.sql.quota_steps import COUNT_APPENDED, is_new_version_counted
 from bleepstore.metadata.sql.rename import COPY_ANNOTATIONS, LOCK
@@ -36,7 +36,7 @@ APPEND: Final = Mutation(
         FOUND_FOR_PUBLISH,
         rejection=f"""CASE
             WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
-            {read_only_check()}
+            {GUARD}
             WHEN found.versioning = 'Enabled' AND same_id IS NOT NULL THEN 'repeated'
             {CONDITION}
             WHEN newest IS DISTINCT FROM :seen OR NOT is_object THEN 'stale_revision'
@@ -98,6 +98,7 @@ def named(append: Append) -> params.Named:
         "version_id": append.version_id,
         "now_ms": append.created_ms,
         "seen": append.seen,
+        "guard": params.of_guard(append.guard),
         "blob": None,
         "upload_id": append.manifest.upload_id,
         "runs": rows.dump_runs(append.manifest.runs),

@@ -13,7 +13,7 @@ from typing import Final
 
 from bleepstore.domain.config.names import READ_ONLY
 from bleepstore.domain.object_lock import GOVERNANCE
-from bleepstore.domain.types import Condition, NewVersion, Removal
+from bleepstore.domain.types import ANY_SEQUENCE, Condition, NewVersion, Removal
 from bleepstore.metadata.sql.constraint_errors import BUCKET_READ_ONLY
 from bleepstore.metadata.sql.lifecycle import REMIND_OF_CHANGE, REMIND_OF_REMOVAL
 from bleepstore.metadata.sql.mutation import BUCKET, Mutation, Step, plan
@@ -66,7 +66,8 @@ def read_only_check(applies: str = "1") -> str:
 # Checks a write's `Guard`, or that the bucket accepts writes without one. It needs the columns of FOUND.
 GUARD: Final = f"""
     {read_only_check(":guard IS NULL")}
-    WHEN :guard IS NOT NULL AND :guard <> json_array(found.bucket_id, found.generation, newest) THEN 'precondition_failed'
+    WHEN :guard IS NOT NULL AND :guard NOT IN (json_array(found.bucket_id, found.generation, newest),
+        json_array(found.bucket_id, found.generation, {ANY_SEQUENCE})) THEN 'precondition_failed'
 """
 
 # Rejects a publish whose request has assumed an outdated bucket (features/consistency.py).

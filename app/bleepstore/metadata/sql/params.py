@@ -48,7 +48,7 @@ def of_version(new: NewVersion, condition: Condition | None) -> Named:
         "lock": object_lock.dump(new.lock),
         "encryption": encryption.dump(new.encryption),
         "writer": new.writer,
-        "guard": _of_guard(new.guard),
+        "guard": of_guard(new.guard),
         "assumed": None,
         "modified_ms": new.created_ms if new.is_replica else new.modified_ms,
         **rows.checksum_params(new.checksum),
@@ -90,7 +90,7 @@ def of_removal(removal: Removal, condition: Condition | None) -> Named:
         "now_ms": removal.created_ms,
         "locks_at_ms": removal.locks_at_ms,
         "newest": removal.newest,
-        "guard": _of_guard(removal.guard),
+        "guard": of_guard(removal.guard),
         "bypass": int(removal.bypasses_governance),
         "attributes": rows.dump_marker_attributes(removal.replication),
         # A delete marker has no content, so the removed row's content always becomes garbage.
@@ -101,7 +101,7 @@ def of_removal(removal: Removal, condition: Condition | None) -> Named:
     }
 
 
-def _of_guard(guard: Guard | None) -> str | None:
+def of_guard(guard: Guard | None) -> str | None:
     """Return a guard as SQLite's `json_array` would write it."""
     return None if guard is None else json.dumps(guard, separators=(",", ":"))
 

@@ -26,13 +26,13 @@ from bleepstore.metadata.sql.objects import (
     CONDITION,
     DROP_DOOMED,
     FOUND,
+    GUARD,
     MODIFIED_MS,
     NEWEST,
     REMOVE,
     earlier_attempt,
     precondition_checks,
     protected,
-    read_only_check,
 )
 from bleepstore.metadata.sql.quota_steps import COUNT_REMOVED, COUNT_RENAMED, is_new_version_counted
 from bleepstore.metadata.sql.rows import newest_of, with_replication
@@ -85,7 +85,7 @@ _IN_PLACE_PLAN: Final = plan(
     _FOUND,
     rejection=f"""CASE
         WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
-        {read_only_check()}
+        {GUARD}
         {_TOKEN_IS_KNOWN}
         WHEN found.versioning <> '' THEN 'nothing_to_do'
         {_REFUSAL}
@@ -131,7 +131,7 @@ _AS_VERSION_PLAN: Final = plan(
     _FOUND,
     rejection=f"""CASE
         WHEN found.bucket_id IS NULL THEN 'no_such_bucket'
-        {read_only_check()}
+        {GUARD}
         {_TOKEN_IS_KNOWN}
         WHEN found.versioning = 'Enabled' AND same_id IS NOT NULL THEN 'repeated'
         {_REFUSAL}
@@ -245,6 +245,7 @@ def _of_rename(rename: Rename) -> params.Named:
         "now_ms": rename.created_ms,
         "retention": object_lock.dump(rename.retention),
         "seen": rename.seen,
+        "guard": params.of_guard(rename.guard),
         "replication": rename.replication,
         "token": None if token is None else token_name(hour, rename.bucket, token.text),
         "token_before": None if token is None else token_name(hour - 1, rename.bucket, token.text),

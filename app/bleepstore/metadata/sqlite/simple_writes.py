@@ -96,7 +96,7 @@ class _Bucket(Account):
         """Make the checks of `GUARD` (sql/objects.py) for a key whose highest sequence number is `newest`."""
         if guard is None:
             return BucketReadOnly() if self.is_read_only else None
-        return None if guard == (self.id, self.generation, newest) else s3_error("precondition_failed")
+        return None if guard.matches(self.id, self.generation, newest) else s3_error("precondition_failed")
 
 
 class SimpleWriter:

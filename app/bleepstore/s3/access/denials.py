@@ -1,16 +1,20 @@
-"""Makes an explicit Deny hold for the administrative actions that delete from a bucket, or lift its protection.
+"""Makes an explicit Deny hold for the administrative actions that delete from a bucket, lift its protection or list
+its trash.
 
 The admin action is the only Allow that these need. The functions raise AccessDenied.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, cast
 
 from bleepstore.auth.authz import resource as access
 from bleepstore.core import iterate
+from bleepstore.domain.errors import NoSuchBucket
+from bleepstore.domain.trash import trash_name
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.runtime import paced
 from bleepstore.s3.access import messages
@@ -28,23 +32,59 @@ def before_deleting_bucket(request: S3Request, bucket: Bucket) -> None:
 
 def before_deleting_objects(request: S3Request, bucket: Bucket) -> None:
     """The job chooses its keys later, so none of the bucket's may be denied."""
-    member = cast("IamIdentity | None", request.principal.member)
-    policies = [access.bucket_policy(bucket), *(member.own_policies.all_policies() if member else ())]
-    statements = (each for policy in policies if policy for each in policy.statements)
-    if any(each.denies and each.actions.holds("s3:deleteobject") for each in paced(statements)):
-        rows = iterate.versions_of(request.store.metadata, bucket.name)
-        _require(request, bucket, "s3:DeleteObject", (each.key for each in paced(rows)))
+    _require_for_all(request, bucket, "s3:DeleteObject", _keys(request, bucket.name))
+
+
+def before_emptying_trash(request: S3Request, bucket: Bucket, keys: Iterable[str] | None = None) -> None:
+    """Without `keys`, all of the trash's count. Unrestricted root is exempt, because nobody else may be able to."""
+    if not _is_root(request):
+        chosen = None if keys is None else list(keys)
+        for action in ("s3:DeleteObject", "s3:DeleteObjectVersion"):
+            _require_for_all(
+                request, bucket, action, _keys(request, trash_name(bucket.name)) if chosen is None else chosen
+            )
+
+
+def before_listing_trash(request: S3Request, bucket: Bucket, prefix: str) -> None:
+    """Unrestricted root is exempt, because it can list the trash through S3."""
+    if not _is_root(request):
+        for action in ("s3:ListBucket", "s3:ListBucketVersions"):
+            _require(request, bucket, action, values={"s3:prefix": (prefix,)})
 
 
 def before_making_writable(request: S3Request, bucket: Bucket) -> None:
     """Unrestricted root is exempt, because it could remove the bucket's policy and put it back."""
-    if not (request.principal.is_root and request.principal.member is None):
+    if not _is_root(request):
         _require(request, bucket, "s3:PutBucketPolicy")
         before_deleting_bucket(request, bucket)
 
 
-def _require(request: S3Request, bucket: Bucket, action: str, keys: Iterable[str | None] = (None,)) -> None:
-    context = PolicyContext(replace(request, looked_up=Lookup(bucket, None)))
+def _is_root(request: S3Request) -> bool:
+    return request.principal.is_root and request.principal.member is None
+
+
+def _keys(request: S3Request, name: str) -> Iterator[str]:
+    with suppress(NoSuchBucket):
+        yield from (each.key for each in iterate.versions_of(request.store.metadata, name))
+
+
+def _require_for_all(request: S3Request, bucket: Bucket, action: str, keys: Iterable[str]) -> None:
+    """Read `keys` only if a statement denies the action anywhere."""
+    member = cast("IamIdentity | None", request.principal.member)
+    policies = [access.bucket_policy(bucket), *(member.own_policies.all_policies() if member else ())]
+    statements = (each for policy in policies if policy for each in policy.statements)
+    if any(each.denies and each.actions.holds(action.lower()) for each in paced(statements)):
+        _require(request, bucket, action, paced(keys))
+
+
+def _require(
+    request: S3Request,
+    bucket: Bucket,
+    action: str,
+    keys: Iterable[str | None] = (None,),
+    values: dict[str, tuple[str]] | None = None,
+) -> None:
+    context = access.ContextOverride(PolicyContext(replace(request, looked_up=Lookup(bucket, None))), values or {})
     for key in keys if request.enforces_access else ():
         if access.denies(request.principal, action, bucket, key, context):
             error = messages.denied(request, action, bucket, key, None, context)

@@ -16,8 +16,9 @@ ACCOUNTS: Final = 6  # a tenant's account number in a bucket policy does not mea
 PACKS: Final = 7  # disks have packs, so their node cannot go back to an earlier release
 LAST_USE: Final = 8  # the node records the uses of keys and roles, so the absence of a record means something
 WRITABLE_ORIGINS: Final = 9  # its scans keep what only the rows of a writable origin hold
+TRASH: Final = 10  # it puts the versions that it destroys into their bucket's trash
 # The formats that some release which may serve beside this one does not know.
-NEW: Final = (ACCOUNTS, PACKS, LAST_USE, WRITABLE_ORIGINS)
+NEW: Final = (ACCOUNTS, PACKS, LAST_USE, WRITABLE_ORIGINS, TRASH)
 NEWEST: Final = max(NEW)
 
 

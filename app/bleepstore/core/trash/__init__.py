@@ -1,0 +1,5 @@
+"""The trash: a hidden bucket that keeps the versions which another bucket has lost (specs/trash.md).
+
+`commits` fills it, `entries` lists and empties it, `expiry` removes what is old, and `settings` turns it on and off.
+The package `history` restores from it.
+"""

@@ -1,0 +1,25 @@
+"""What other features must observe in the bucket that holds a trash (docs/tasks/trash.md)."""
+
+from __future__ import annotations
+
+from typing import NoReturn
+
+from bleepstore.domain.errors import InvalidBucketState
+from bleepstore.domain.special_buckets.base import BucketRules
+from bleepstore.domain.types import Bucket
+
+
+class TrashRules(BucketRules):
+    policy_binds_owner = True
+
+    def __init__(self, bucket: Bucket) -> None:
+        self._name = bucket.name
+
+    def _refuse(self) -> NoReturn:
+        raise InvalidBucketState(
+            f"The bucket {self._name} is a trash. Use `bleepstore admin trash` with the name of the original bucket."
+        )
+
+    require_deletable = require_versioning_allowed = require_lifecycle_allowed = require_locks_allowed = _refuse
+    require_encryption_allowed = require_quota_allowed = require_history_allowed = require_trash_allowed = _refuse
+    require_configurable = _refuse
