@@ -7,6 +7,7 @@ from typing import Any
 from bleepstore.config import all_settings
 from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Kind, Size, TextList
 from bleepstore.config.sections.notifications import Targets
+from bleepstore.config.sections.trash import Keep
 from bleepstore.config.values.backends import Backends
 from bleepstore.config.values.buckets import DefaultBuckets
 from bleepstore.config.values.users import Users
@@ -69,6 +70,8 @@ def schema_of(kind: Kind[Any]) -> dict[str, Any]:
             return dict(_NUMBER_IN_TEXT)
         case AutoOr():
             return dict(_NUMBER_IN_TEXT)
+        case Keep():
+            return {"anyOf": [{"type": "string"}, {"const": False}]}  # YAML reads off as false
         case Choice():
             return {"enum": list(kind.names)}
         case TextList() | DefaultBuckets() | Users() | Targets():

@@ -54,6 +54,7 @@ GUIDES = {
     "admin users": "tasks/users.md",
     "admin buckets rewind": "tasks/rewind.md",
     "admin buckets fork": "tasks/rewind.md",
+    "admin trash": "tasks/trash.md",
     "admin origin": "tasks/origins.md",
     "admin feed": "tasks/queue.md",
     "admin dead-letters": "tasks/queue.md",

@@ -27,6 +27,7 @@ from bleepstore.config.kinds import (
 from bleepstore.config.minio import options as minio
 from bleepstore.config.paths.relative import FilePath
 from bleepstore.config.sections.notifications import Targets
+from bleepstore.config.sections.trash import Keep
 from bleepstore.config.sources.readers import IN_DATA_DIR
 from bleepstore.config.values.backends import Backends
 from bleepstore.config.values.buckets import DefaultBuckets
@@ -157,6 +158,7 @@ _PLAIN_KINDS: dict[type, str] = {
     Flag: "`true` or `false`",
     Text: "text",
     FilePath: "a path",
+    Keep: "`off`, or a duration such as `7d`",
     **dict.fromkeys((TextList, DefaultBuckets, MasterKeyRing), "a list"),
     **dict.fromkeys((Users, Targets), "a list of entries"),
     **dict.fromkeys((Backends, Origins), "entries by name"),

@@ -83,12 +83,12 @@ class AdminConnection:
             raise self._error(response.status, text)
         return text
 
-    def all(self, name: str, **query: str | None) -> Iterator[dict[str, Any]]:
-        """Yield all entries of a paginated listing. Raises: AdminError."""
+    def all(self, name: str, field: str = "", /, **query: str | None) -> Iterator[dict[str, Any]]:
+        """Yield all entries of a paginated listing. `field` defaults to the path's last part. Raises: AdminError."""
         after: str | None = None
         while True:
             page = self.request("GET", *name.split("/"), query={**query, "after": after})
-            yield from page[name.rpartition("/")[2]]
+            yield from page[field or name.rpartition("/")[2]]
             after = page["next"]
             if after is None:
                 return

@@ -21,7 +21,9 @@ def table(rows: Iterable[Mapping[str, Any]], columns: Sequence[str]) -> str:
     """Format rows as a table with a header line. Numbers are right-aligned."""
     cells = [[shown(row[column], column) for column in columns] for row in rows]
     titles = [_TITLES.get(column, column.removesuffix("_bytes")).replace("_", " ").upper() for column in columns]
-    are_numbers = [column.endswith(("_bytes", "objects", "versions", "uploads", "count")) for column in columns]
+    are_numbers = [
+        column.endswith(("_bytes", "objects", "versions", "uploads", "count")) or column == "keys" for column in columns
+    ]
     return aligned([titles, *cells], are_numbers)
 
 

@@ -19,6 +19,7 @@ from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Setti
 from bleepstore.config.paths.description import describe_locations
 from bleepstore.config.paths.files import absolute
 from bleepstore.config.paths.relative import FilePath
+from bleepstore.config.sections.trash import Keep
 from bleepstore.config.sources.readers import OTHER_VARIABLES
 from bleepstore.config.values.buckets import DefaultBucket, DefaultBuckets
 from bleepstore.config.values.keys import MasterKey, MasterKeyRing
@@ -73,6 +74,8 @@ def other_value(setting: Setting, draw: st.DataObject) -> tuple[str, object]:
     if isinstance(kind, Choice):
         name = draw.draw(st.sampled_from(kind.names))
         return name, name
+    if isinstance(kind, Keep):
+        return draw.draw(st.sampled_from([("off", "off"), ("36h", "1d12h"), ("1w", "7d")]))
     if isinstance(kind, DefaultBuckets):
         names = draw.draw(st.lists(st.text("abcdefghij", min_size=3, max_size=9), max_size=4, unique=True))
         return ",".join(f"{name}:versioned" for name in names), tuple(DefaultBucket(name, True) for name in names)

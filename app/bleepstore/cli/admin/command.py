@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final
 
 from bleepstore.cli import tables
-from bleepstore.cli.admin import history, identities, origins, reports
+from bleepstore.cli.admin import history, identities, origins, reports, trash
 from bleepstore.cli.admin.apply import add_apply
 from bleepstore.cli.admin.client import ENDPOINT_VARIABLE, AdminClient, AdminError
 from bleepstore.cli.admin.common import (
@@ -63,6 +63,7 @@ def add_command(top: Commands, text: str) -> None:
     identities.add_roles(group("roles", "Inspect roles. Use IAM to manage them."))
     identities.add_policies(group("policies", "Manage policies, which define what users may do."))
     _add_buckets(group("buckets", "Inspect the buckets of all owners, set their quotas, and rewind or fork them."))
+    trash.add_trash(group("trash", "Keep what is deleted or overwritten in a bucket, and bring it back."))
     origins.add_origins(
         group("origin", "Serve existing directories and buckets, watch a gateway, and take origins over.")
     )

@@ -1,9 +1,10 @@
-"""The commands of `bleepstore admin buckets` that rewind and fork, and follow those jobs (docs/tasks/rewind.md)."""
+"""The commands of `bleepstore admin buckets` that rewind and fork, and follow jobs (docs/tasks/rewind.md)."""
 
 from __future__ import annotations
 
 import argparse
 import sys
+from collections.abc import Iterable, Mapping
 from datetime import datetime
 from functools import partial
 from typing import Final
@@ -17,13 +18,13 @@ from bleepstore.domain import past_times
 from bleepstore.observe.terminal import printable
 
 _COLUMNS: Final = ("id", "kind", "bucket", "target", "prefix", "by", "began", "state")
-_FLAGS: Final = {
+FLAGS: Final = {
     "dry_run": "show what would happen, and change nothing",
     "accept_gaps": "continue even if versions from that time may be missing",
     "skip_denied": "skip the keys to which a policy denies you access",
     "trust_replica_times": "date replicas by the time that their sender gave them, not by their arrival",
 }
-_FIELDS: Final = ("target", "time", "prefix", "delete", "read_only", *_FLAGS)
+_FIELDS: Final = ("target", "time", "prefix", "delete", "read_only", *FLAGS)
 
 
 def add_history(add: Add) -> None:
@@ -32,38 +33,48 @@ def add_history(add: Add) -> None:
         if arguments == "ID":
             named(parser, "jobs")
         else:
-            named(parser, "buckets", type=_bucket)
+            named(parser, "buckets", type=bucket_name)
         add_no_wait(parser)
         return parser
 
-    rewind = waiting("rewind", _start, "Put a versioned bucket back as it was, by adding versions.", "BUCKET --to TIME")
-    rewind.add_argument(
-        "--to", dest="time", type=_time, required=True, help=f"the point to go back to: {past_times.EXPECTED}"
+    rewind = waiting(
+        "rewind", _start, "Put a bucket back as it was. It needs versioning or a trash.", "BUCKET --to TIME"
     )
-    rewind.add_argument("--delete", action="store_true", help="add delete markers to the keys that did not exist then")
+    rewind.add_argument(
+        "--to", dest="time", type=past_time, required=True, help=f"the point to go back to: {past_times.EXPECTED}"
+    )
+    rewind.add_argument("--delete", action="store_true", help="also delete the keys that did not exist then")
     fork = waiting("fork", _start, "Copy a bucket without copying its bytes.", "BUCKET NEW_BUCKET")
-    fork.add_argument("target", metavar="NEW_BUCKET", type=_bucket, help="the name of the bucket to create")
-    fork.add_argument("--at", dest="time", type=_time, help=f"the point to copy: {past_times.EXPECTED}; default: now")
+    fork.add_argument("target", metavar="NEW_BUCKET", type=bucket_name, help="the name of the bucket to create")
+    fork.add_argument(
+        "--at", dest="time", type=past_time, help=f"the point to copy: {past_times.EXPECTED}; default: now"
+    )
     fork.add_argument("--read-only", action="store_true", help="keep the fork read-only until `admin buckets thaw`")
     for parser in (rewind, fork):
         parser.add_argument("--prefix", metavar="TEXT", help="include only the keys that start with TEXT")
-        for name, meaning in _FLAGS.items():
-            parser.add_argument(f"--{name.replace('_', '-')}", action="store_true", help=meaning)
-    named(add("thaw", _thaw, "Make a frozen fork writable.", "BUCKET"), "buckets", type=_bucket)
-    add("jobs", _list, "List the running and recent rewinds and forks.")
-    named(add("wait", _wait, "Wait for a rewind or fork, and show its result.", "ID"), "jobs").set_defaults(waits=True)
-    waiting("cancel", _cancel, "Stop a rewind or fork. The versions that it has written are kept.", "ID")
+        add_flags(parser, FLAGS)
+    named(add("thaw", _thaw, "Make a frozen fork writable.", "BUCKET"), "buckets", type=bucket_name)
+    add("jobs", _list, "List the running and recent rewinds, forks and restores from a trash.")
+    named(add("wait", _wait, "Wait for a rewind, fork or restore, and show its result.", "ID"), "jobs").set_defaults(
+        waits=True
+    )
+    waiting("cancel", _cancel, "Stop a rewind, fork or restore. What it has written so far is kept.", "ID")
     waiting("discard", _start, "Delete an unfinished fork.", "BUCKET")
 
 
-def _bucket(text: str) -> str:
+def add_flags(parser: argparse.ArgumentParser, meanings: Mapping[str, str]) -> None:
+    for name, meaning in meanings.items():
+        parser.add_argument(f"--{name.replace('_', '-')}", action="store_true", help=meaning)
+
+
+def bucket_name(text: str) -> str:
     name, _, rest = text.removeprefix("s3://").partition("/")
     if rest or not name:
         raise argparse.ArgumentTypeError(f"expected only a bucket's name, not {text!r}; --prefix selects a folder")
     return name
 
 
-def _time(text: str) -> str:
+def past_time(text: str) -> str:
     """Give a time the local zone if it has none. An age stays as it is, so that the server's clock counts."""
     try:
         found = past_times.parse_local(text)
@@ -78,10 +89,15 @@ def _time(text: str) -> str:
     return local.isoformat()
 
 
-def _start(client: AdminClient, options: Options) -> None:
-    body = {name: value for name in _FIELDS if (value := getattr(options, name, None))}
-    job = client.request("POST", "buckets", options.name, options.action, body=body)
+def run_job(client: AdminClient, options: Options, path: Iterable[str], fields: Iterable[str]) -> None:
+    """Start a job at a path below the bucket's, with the options that `fields` names, and follow it."""
+    body = {name: value for name in fields if (value := getattr(options, name, None))}
+    job = client.request("POST", "buckets", options.name, *path, body=body)
     _require_success(_follow(client, job, options))
+
+
+def _start(client: AdminClient, options: Options) -> None:
+    run_job(client, options, (options.action,), _FIELDS)
 
 
 def _wait(client: AdminClient, options: Options) -> None:
@@ -108,10 +124,10 @@ def _list(client: AdminClient, options: Options) -> None:
 
 def _follow(client: AdminClient, job: Report, options: Options) -> Report:
     """Wait for a job unless the options say otherwise, and print it."""
-    command = partial(command_line, options, "buckets")
-    goes_on = f"The job goes on in the server.\nTo follow it, run: {command('wait', job['id'])}"
+    command = partial(command_line, options)
+    goes_on = f"The job goes on in the server.\nTo follow it, run: {command('buckets', 'wait', job['id'])}"
     if not job["cancelled"]:
-        goes_on += f"\nTo stop it, run:   {command('cancel', job['id'])}"
+        goes_on += f"\nTo stop it, run:   {command('buckets', 'cancel', job['id'])}"
     if options.waits:
         job = wait(client, Work(("bucket-jobs", job["id"]), _activity_of, goes_on), job, lambda now: bool(now["ended"]))
     if not prints_json(job, options):

@@ -1,4 +1,4 @@
-"""Describes a rewind, fork or discard that has ended."""
+"""Describes a rewind, fork, discard or restore that has ended."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from bleepstore.cli.admin.waiting import Report
 from bleepstore.observe.terminal import printable
 from bleepstore.util.sizes import binary_size
 
-CommandLine = Callable[..., str]  # completes a subcommand and its arguments
+CommandLine = Callable[..., str]  # completes the words that follow `bleepstore admin`
 
 _CHANGES: Final = {
     "restored": "restored to an earlier version",
@@ -22,15 +22,27 @@ _OTHERS: Final = {
     "kept": "kept, although absent at that time",
     "concurrent": "left alone, because a client wrote there during the job",
     "denied": "denied to you",
+    "exists": "skipped, because another object is there by now",
+    "was_deleted": "left deleted, because a delete marker came before the loss",
+    "in_history": "skipped, because the bucket still has that version as an old one",
+    "earlier": "left out, because an earlier bucket of this name lost them",
     "unchanged": "unchanged",
+}
+_REMEDIES: Final = {
+    "exists": "To replace the objects that are there by now, add --overwrite.",
+    "was_deleted": "To bring back the keys that are left deleted, give a --since from before their delete markers.",
+    "in_history": "To make the old versions current again, use `bleepstore admin buckets rewind`.",
+    "earlier": "To include the entries of earlier buckets, add --earlier.",
 }
 
 
 def describe(job: Report, command: CommandLine) -> str:
     counts = job["counts"]
     head = {"job": f"{job['id']}, {kind_of(job)}, {state_of(job)}", "bucket": job["bucket"]}
-    if job["kind"] != "discard":
-        prefix = job["prefix"] and repr(job["prefix"])
+    prefix = job["prefix"] and repr(job["prefix"])
+    if job["kind"] == "restore":
+        head |= {"into": job["target"], "prefix": prefix, "since": job["time"]}
+    elif job["kind"] != "discard":
         head |= {"fork": job["target"], "prefix": prefix, "as_of": job["time"] or job["began"]}
     if counts["size_bytes"]:
         sizes = {"shared": counts["size_bytes"] - counts["inline_bytes"], "really copied": counts["inline_bytes"]}
@@ -51,7 +63,7 @@ def state_of(job: Report) -> str:
 def _counts(job: Report) -> Iterator[str]:
     meanings = _CHANGES | _OTHERS | ({"unchanged": "absent at that time"} if job["kind"] == "fork" else {})
     for outcome, meaning in meanings.items():
-        if count := job["counts"][outcome]:
+        if count := job["counts"].get(outcome):  # a node that is not upgraded yet knows fewer outcomes
             verb = "would be " if job["total"] is None and outcome in _CHANGES else ""
             yield f"{count:,} {'key' if count == 1 else 'keys'} {verb}{meaning}"
             examples = [each for each in job["examples"] if each["outcome"] == outcome]
@@ -62,18 +74,20 @@ def _counts(job: Report) -> Iterator[str]:
 
 def _conclusion(job: Report, command: CommandLine) -> Iterator[str]:
     is_done, bucket, target = job["state"] == "done", job["bucket"], job["target"]
-    if job["total"] is None:
+    if job["kind"] == "restore":
+        yield from _after_restore(job, command)
+    elif job["total"] is None:
         yield "Nothing was changed."
     elif job["kind"] == "rewind":
         yield from _after_rewind(job, command)
     elif not is_done:
-        yield f"If {target} is left as an unfinished fork, delete it with: {command('discard', target)}"
+        yield f"If {target} is left as an unfinished fork, delete it with: {command('buckets', 'discard', target)}"
     elif job["kind"] == "discard":
         yield f"The bucket {bucket} is gone."
     else:
         yield f"Only its creator ({job['by']}) and root can read {target}. To share it, replace its bucket policy."
         if job["read_only"]:
-            yield f"It was created frozen. To allow writes and its deletion, run: {command('thaw', target)}"
+            yield f"It was created frozen. To allow writes and its deletion, run: {command('buckets', 'thaw', target)}"
 
 
 def _after_rewind(job: Report, command: CommandLine) -> Iterator[str]:
@@ -91,4 +105,31 @@ def _after_rewind(job: Report, command: CommandLine) -> Iterator[str]:
         "--skip-denied": job["skip_denied"],
     }
     yield f"To undo the rewind, and also all later writes{'' if wanted['--delete'] else ' except new keys'}, run:"
-    yield f"  {command('rewind', job['bucket'], '--to', job['began'], *filter(wanted.get, wanted))}"
+    yield f"  {command('buckets', 'rewind', job['bucket'], '--to', job['began'], *filter(wanted.get, wanted))}"
+
+
+def _after_restore(job: Report, command: CommandLine) -> Iterator[str]:
+    counts, target, is_done = job["counts"], job["target"] or job["bucket"], job["state"] == "done"
+    yield from (text for outcome, text in _REMEDIES.items() if counts[outcome])
+    if is_done and not counts["keys"]:
+        yield "The trash has no entries that match."
+    if job["total"] is None:
+        if job["creates_bucket"]:
+            yield f"The bucket {target} would be created."
+        yield "Nothing was changed."
+        return
+    if job["creates_bucket"] and (is_done or counts["keys"]):
+        if job["target"]:
+            yield f"The bucket {target} was created. Only its creator ({job['by']}) and root can read it."
+            yield "To share it, replace its bucket policy."
+        else:
+            yield f"The bucket {target} was created again, with its trash on and a policy that admits only root."
+            yield "Its other settings are gone. Set them, and then replace its bucket policy."
+    elif is_done and not any(counts[each] for each in _CHANGES):
+        yield "Nothing was changed."
+    if not is_done:
+        values = {"since": job["time"], "prefix": job["prefix"], "into": job["target"]}
+        flags = [f"--{name}={value}" for name, value in values.items() if value]
+        flags += [f"--{name.replace('_', '-')}" for name in ("overwrite", "earlier", "skip_denied") if job[name]]
+        yield "Some keys may have been restored. To restore the others, run:"
+        yield f"  {command('trash', 'restore', job['bucket'], *flags)}"
