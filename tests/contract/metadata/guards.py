@@ -1,4 +1,4 @@
-"""Contract tests for what origins need: guards, read-only buckets, `publish_each`, `fill_blob` and their references."""
+"""Contract tests for what origins and the trash need: guards, read-only buckets, `publish_each`, `fill_blob` and their references."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import pytest
 from bleepstore.domain.config.names import ORIGIN, READ_ONLY
 from bleepstore.domain.errors import BucketAlreadyOwnedByYou, BucketReadOnly, NoSuchBucket, PreconditionFailed
 from bleepstore.domain.types import (
+    ANY_SEQUENCE,
     NULL_VERSION,
     BlobRef,
     Checksum,
@@ -92,6 +93,32 @@ class GuardContract(Contract):
         guard = guard_of(scene, bucket)
         remove(scene, bucket, guard)
         assert_rejected(scene, bucket, guard)
+
+    def test_a_guard_for_any_sequence_checks_only_the_bucket(self, scene: Scene) -> None:
+        bucket = scene.bucket(Versioning.ENABLED)
+        make_read_only(scene, bucket)
+        guard = guard_of(scene, bucket)._replace(newest=ANY_SEQUENCE)
+        versions = [(scene.new(bucket, "k", inline(b"x"))._replace(guard=guard), scene.op()) for _ in range(3)]
+        first, *others = (each.version_id for each in scene.store.publish_each(versions))
+        remove(scene, bucket, guard, first)
+        assert sorted(scene.ids(bucket, "k")) == sorted(others)
+        make_read_only(scene, bucket)
+        assert_rejected(scene, bucket, guard)
+
+    @pytest.mark.parametrize("versioning", [Versioning.UNVERSIONED, Versioning.SUSPENDED])
+    def test_an_append_and_a_rename_observe_their_guard(self, scene: Scene, versioning: Versioning) -> None:
+        bucket = scene.bucket(versioning)
+        put(scene, bucket, "k")
+        upload_id, absent = begin(scene, bucket, "k"), guard_of(scene, bucket, "new")
+        put(scene, bucket, "new")
+        with pytest.raises(PreconditionFailed):
+            scene.store.append(appending(scene, bucket, "k", upload_id, 2)._replace(guard=absent), scene.op())
+        with pytest.raises(PreconditionFailed):
+            rename(scene, bucket, "k", "new", guard=absent)
+        append = appending(scene, bucket, "k", upload_id, 2)._replace(guard=guard_of(scene, bucket))
+        scene.store.append(append, scene.op())
+        rename(scene, bucket, "k", "new", guard=guard_of(scene, bucket, "new"))
+        assert scene.versions(bucket, "new")[0].size_bytes == append.size_bytes
 
     def test_a_delete_marker_is_a_row_to_a_guard(self, scene: Scene) -> None:
         bucket = scene.bucket(Versioning.ENABLED)

@@ -34,7 +34,7 @@ from bleepstore.domain.types import Bucket, NewBucket, Versioning
 from bleepstore.metadata.base import MetadataStore, attempts_at
 from bleepstore.util.sizes import binary_size
 
-WHY_READ_ONLY: Final = "it is a trash, which only `bleepstore admin trash` changes"
+WHY_READ_ONLY: Final = "it is a trash, which only an administrator can empty"
 BUCKETS_PAGE: Final = 1_000
 
 

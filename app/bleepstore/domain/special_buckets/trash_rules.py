@@ -17,7 +17,8 @@ class TrashRules(BucketRules):
 
     def _refuse(self) -> NoReturn:
         raise InvalidBucketState(
-            f"The bucket {self._name} is a trash. Use `bleepstore admin trash` with the name of the original bucket."
+            f"The bucket {self._name} is a trash, and has no settings or history of its own. "
+            "`bleepstore admin trash status` shows whose."
         )
 
     require_deletable = require_versioning_allowed = require_lifecycle_allowed = require_locks_allowed = _refuse
