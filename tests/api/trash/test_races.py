@@ -10,7 +10,7 @@ from bleepstore.domain.errors import ConditionalRequestConflict, NoSuchKey, Serv
 from bleepstore.domain.types import Versioning
 from bleepstore.history.jobs import Kind
 from bleepstore.metadata.base import OutcomeUnknown
-from tests.api.history.workbench import CALLS, Meanwhile, outcomes
+from tests.api.history.workbench import CALLS, Meanwhile, Object, outcomes
 from tests.api.trash.bench import KEEP_S
 from tests.support.faulty import Countdown, Crash, faulty
 
@@ -56,7 +56,7 @@ def test_a_crash_loses_nothing_and_a_spare_entry_is_ignored(bench, change, after
             break
         except Crash:
             assert {b"old", b"source"} <= set(everything(bench))
-            if bench.objects()["k"].body == b"old" if "k" in bench.objects() else False:
+            if bench.objects().get("k") == Object(b"old"):
                 spares += len(bench.kept())
                 assert ("k", b"old") not in bench.lost()
     assert spares, "no crash fell between the two commits"
@@ -87,10 +87,7 @@ def test_what_another_client_writes_meanwhile_is_kept_once(bench, change, rival)
     for number in count(1):
         prepare(bench, is_versioned=rival == "suspend")
         meanwhile = Meanwhile(number, rivals[rival])
-        try:
-            results = through(bench, meanwhile, change)
-        except ConditionalRequestConflict, NoSuchKey:
-            pytest.fail(f"the client sees the race at call {number}")
+        results = through(bench, meanwhile, change)
         if meanwhile.calls < number:
             break
         assert not [each for each in results or () if isinstance(each, Exception)]

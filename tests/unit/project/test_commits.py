@@ -1,6 +1,7 @@
 """Every way to destroy a version goes through `commits_to`, or the trash would miss it."""
 
 import ast
+import re
 
 from bleepstore.core.trash.commits import Trashing
 from bleepstore.metadata.base import MetadataStore
@@ -9,6 +10,7 @@ from tests.unit.project.source import assert_none, modules, relative
 DESTROYING = {name for name in dir(MetadataStore) if name.startswith(("publish", "remove", "rename", "append"))}
 # Other objects have methods with these names too, so they count only on something that is called metadata.
 COMMON = {"publish", "remove", "rename", "append"}
+SUSPECT = re.compile(r"metadata\W+(publish|remove|rename|append)|\.(publish|remove|rename|append)_")  # saves parsing
 EXEMPT = {
     "metadata/": "the engines themselves",
     "core/trash/": "the trash itself",
@@ -31,7 +33,7 @@ def bypasses(text):
 
 def test_no_code_destroys_a_version_behind_the_trash():
     texts = {relative(path): path.read_text() for path in modules() if not relative(path).startswith(tuple(EXEMPT))}
-    candidates = {name: text for name, text in texts.items() if "metadata" in text or "commits" in text}
+    candidates = {name: text for name, text in texts.items() if SUSPECT.search(text)}
     assert_none((name, line) for name, text in candidates.items() for line in bypasses(text))
 
 
@@ -43,6 +45,7 @@ def test_the_rule_finds_each_kind_of_bypass():
         "writes.remove_all(x)",
     )
     assert [list(bypasses(each)) for each in wrong] == [[1]] * len(wrong)
+    assert all(map(SUSPECT.search, wrong))
     assert not list(bypasses("commits_to(store, bucket).remove_all(x); names.remove(x)"))
 
 
