@@ -1,1 +1,1 @@
-"""Rewinds a bucket to an earlier time, and forks it, by writing rows that share the bytes of old versions."""
+"""Rewinds and forks a bucket, and restores from its trash, by writing rows that share the bytes of old versions."""

@@ -5,7 +5,7 @@ import pytest
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.mode import DELETES_SUSPENDED
-from bleepstore.core.trash import entries, settings
+from bleepstore.core.trash import entries, expiry, settings
 from bleepstore.domain.config.names import TRASH
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.trash import Setting
@@ -22,16 +22,21 @@ def lose(bench, *keys):
     return bench.now_ms
 
 
-def left_at(bench, now_ms):
-    """Run the lifecycle worker at a time, and return the keys that are still in the trash."""
+def run_worker(bench, now_ms):
     bench.now_ms, runner = now_ms, LifecycleRunner(bench.store, "test")
     while runner.run(Moment(0, now_ms, (), now_ms)):
         pass
+
+
+def left_at(bench, now_ms):
+    run_worker(bench, now_ms)
     return [each.row.key for each in bench.kept()]
 
 
 def test_each_entry_expires_at_its_own_time(bench, monkeypatch):
     monkeypatch.setattr(entries, "REMOVALS_MAX", 2)
+    monkeypatch.setattr(expiry, "FIRST_PAGE_ROWS", 1)
+    monkeypatch.setattr(expiry, "SMALL_TRASH_ROWS", 1)
     first_ms = lose(bench, "a", "b", "c")
     bench.now_ms += 86_400_000
     second_ms = lose(bench, "d")
@@ -53,10 +58,8 @@ def test_the_trash_of_a_deleted_bucket_goes_with_its_last_entry(bench):
     due_ms = lose(bench, "k") + KEEP_MS
     bench.destroy()
     assert left_at(bench, due_ms - 1) == ["k"]
-    left_at(bench, due_ms)
-    runner = LifecycleRunner(bench.store, "test")
-    while runner.run(Moment(0, due_ms, (), due_ms)):
-        pass
+    for _ in range(2):
+        run_worker(bench, due_ms)
     assert list(settings.names(bench.metadata)) == []
 
 

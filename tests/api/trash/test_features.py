@@ -13,7 +13,6 @@ from tests.api.trash.scene import TrashScene
 from tests.support import comparer, replication
 from tests.support.commands import command
 from tests.support.data_files import blob_files
-from tests.support.signing import Keys
 from tests.support.waiting import wait_until
 from tests.system.reliability.aftermath import sweep
 
@@ -42,11 +41,8 @@ def kept_bodies(scene):
 @pytest.mark.parametrize("way", [each for each in ways.WAYS if each not in (ways.append, ways.first_append)])
 def test_every_way_to_overwrite_keeps_the_old_object(scene, way):
     scene.put("k", b"old")
-    server = scene.server
-    write = way(ways.Place(server, scene.bucket, "k"), {}, {})
-    if way is ways.form:
-        scene.set_policy({"Effect": "Allow", "Action": "s3:PutObject", "Resource": f"{scene.arn}/*"})
-    assert write(None if way is ways.form else Keys(server.access_key, server.secret_key)).status < 300
+    write = way(ways.Place(scene.server, scene.bucket, "k"), {}, {})
+    assert write(None).status < 300
     assert (scene.contents()["k"], kept_bodies(scene)[0]) == (ways.BODY, b"old")
     assert scene.entries()[0]["cause"] in {*ways.WAYS[way], "CompleteMultipartUpload"}
 
@@ -140,7 +136,7 @@ def test_a_moved_folder_is_rewound_without_versioning(scene):
     for key in ("a/1", "a/2", "b/1"):
         scene.put(key, key.encode())
     before, then = comparer.snapshot(scene.s3, scene.bucket), moment()
-    command(scene.server, "mv", scene.bucket, "a/", "b/", "--overwrite")
+    command(scene.server, "mv", f"{scene.bucket}/a/", f"{scene.bucket}/b/", "--overwrite")
     assert {each["cause"] for each in scene.entries()} == {"command"}
     job = JobsOf(scene.root).rewind(scene.bucket, then, delete=True)
     comparer.assert_holds(scene.s3, scene.bucket, before, AS_COPIES)

@@ -6,7 +6,7 @@ from itertools import count
 import pytest
 
 from bleepstore.core.trash import settings
-from bleepstore.domain.errors import ConditionalRequestConflict, NoSuchKey, ServiceUnavailable
+from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import Versioning
 from bleepstore.history.jobs import Kind
 from bleepstore.metadata.base import OutcomeUnknown
@@ -42,7 +42,9 @@ def through(bench, countdown, change):
 
 def everything(bench):
     """Return the bytes of each version in the bucket or listed in its trash."""
-    return sorted([*(bench.body(row) for row in bench.rows() if not row.is_delete_marker), *(b for _, b in bench.lost())])
+    return sorted(
+        [*(bench.body(row) for row in bench.rows() if not row.is_delete_marker), *(b for _, b in bench.lost())]
+    )
 
 
 @each_change
@@ -107,7 +109,9 @@ def test_a_restore_that_crashes_at_any_call_ends_the_same(bench, after):
         bench.destroy()
         job, countdown = bench.submit(Kind.RESTORE), Countdown(number, after=after)
         try:
-            job = bench.finish(job, bench.through(countdown, {"publish_each", "publish_annotated", "create_bucket", "put_note"}))
+            job = bench.finish(
+                job, bench.through(countdown, {"publish_each", "publish_annotated", "create_bucket", "put_note"})
+            )
         except Crash:
             job = bench.finish(job)
         assert (bench.objects(), outcomes(job), len(bench.kept())) == (good, {"undeleted": 4}, 4)

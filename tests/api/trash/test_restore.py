@@ -123,7 +123,11 @@ def test_a_trash_is_neither_source_nor_target_of_a_job(bench):
     bench.put("k", b"x")
     bench.delete("k")
     trash = trash_name(bench.bucket)
-    for kind, fields in ((Kind.RESTORE, {"target": trash}), (Kind.RESTORE, {"bucket": trash}), (Kind.FORK, {"bucket": trash})):
+    for kind, fields in (
+        (Kind.RESTORE, {"target": trash}),
+        (Kind.RESTORE, {"bucket": trash}),
+        (Kind.FORK, {"bucket": trash}),
+    ):
         with pytest.raises(InvalidBucketState, match="is a trash"):
             bench.submit(kind, **fields)
 

@@ -67,7 +67,7 @@ def test_a_copy_out_of_the_trash_does_not_tell_who_deleted_it(scene):
 def test_an_entry_names_its_caller(scene):
     user = scene.root.user(S3)
     scene.put("theirs")
-    request_id = done(user.s3("DELETE", f"/{scene.bucket}/theirs")).headers["x-amz-request-id"]
+    request_id = done(user.s3("DELETE", f"/{scene.bucket}/theirs")).header("x-amz-request-id")
     found = scene.entries()[-1]
     expected = {"key": "theirs", "cause": "DeleteObject", "user": user.name, "access_key": user.keys.access_key}
     assert found.items() >= (expected | {"address": "127.0.0.1", "request_id": request_id}).items()
@@ -82,7 +82,11 @@ def test_each_command_needs_its_own_action(scene):
     }
     for action in calls:
         user = scene.root.user(S3, allow(action))
-        allowed = [each for each, (method, path, fields) in calls.items() if scene.ask(method, path, user, **fields).status != 403]
+        allowed = [
+            each
+            for each, (method, path, fields) in calls.items()
+            if scene.ask(method, path, user, **fields).status != 403
+        ]
         assert allowed == [action]
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
+from typing import Final
 
 from bleepstore.core.feed.describe import op_id
 from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS
@@ -17,6 +18,9 @@ from bleepstore.domain.trash import trash_in
 from bleepstore.domain.types import Bucket, Version, VersionQuery
 from bleepstore.metadata import properties
 
+FIRST_PAGE_ROWS: Final = 8  # most rounds find that nothing is due
+SMALL_TRASH_ROWS: Final = 1_000
+
 
 def expire(store: Store, trash: Bucket, date_ms: int, cursor: int, report: LifecycleReport) -> Iterator[int]:
     """Remove the entries that are due at `date_ms`, in the order of their commits. Yield a cursor after each batch.
@@ -25,37 +29,42 @@ def expire(store: Store, trash: Bucket, date_ms: int, cursor: int, report: Lifec
     """
     metadata, record = store.metadata, trash_in(trash)
     assert record is not None
-    due_ms = date_ms - record.keep_s * 1_000
-    if not metadata.list_versions(VersionQuery(trash.name, limit=1), brief=True).entries:
-        if Pair(record.bucket, bucket_or_none(metadata, record.bucket), trash).setting is None:
-            with suppress(BucketNotEmpty):
-                metadata.delete_bucket(trash.name, op_id(store, trash, operation=TRASH), store.now_ms())
+    first = metadata.list_versions(VersionQuery(trash.name, limit=FIRST_PAGE_ROWS if cursor else SMALL_TRASH_ROWS))
+    if not first.entries:
+        _delete_unless_on(store, trash, record.bucket)
         return
-    at, has_skipped = cursor, False
-    while (page := metadata.written_after(trash, at, entries.REMOVALS_MAX)).up_to != at:
-        if _is_paused(store, trash, record.bucket):
-            return
+    # A scan from the cursor may have to pass all other buckets' rows. A small trash shows where its own begin.
+    at = cursor if first.is_truncated else min(each.sequence for each in first.entries) - 1
+    due_ms, limit, has_skipped = date_ms - record.keep_s * 1_000, FIRST_PAGE_ROWS, False
+    while (page := metadata.written_after(trash, at, limit)).up_to != at:
         due: list[Version] = []
         has_ended = False
         for row in page.versions:
-            if row.modified_ms <= due_ms:
-                due.append(row)
-                cursor = cursor if has_skipped else row.sequence
-                continue
             # Commits can be out of order, but no earlier number is still to come once a row has this age.
             if not has_skipped and row.modified_ms < date_ms - DISORDER_MAX_MS:
                 cursor = row.sequence - 1
+            if row.modified_ms <= due_ms:
+                due.append(row)
+                continue
             has_skipped = True
             # A row that was written while the clock was ahead must not hold up those that follow it.
             if has_ended := due_ms + DISORDER_MAX_MS < row.modified_ms <= store.now_ms() + DISORDER_MAX_MS:
                 break
+        if due and _is_paused(store, trash, record.bucket):
+            return
         entries.remove_rows(store, trash, due)
         entries.audit(store, trash, due, "lifecycle")
         report.trash_expired += len(due)
         yield cursor
         if has_ended:
             return
-        at = page.up_to
+        at, limit = page.up_to, entries.REMOVALS_MAX
+
+
+def _delete_unless_on(store: Store, trash: Bucket, name: str) -> None:
+    if Pair(name, bucket_or_none(store.metadata, name), trash).setting is None:
+        with suppress(BucketNotEmpty):
+            store.metadata.delete_bucket(trash.name, op_id(store, trash, operation=TRASH), store.now_ms())
 
 
 def _is_paused(store: Store, trash: Bucket, name: str) -> bool:
