@@ -87,7 +87,7 @@ class RestoreBatch(Batch):
         if self._reads_as_root:
             # Root reads the trash anyway. It must also reach a tenant's bucket, because no tenant can run a job.
             checked = replace(checked, owner_id=request.principal.id) if self._is_in_place else checked
-        self.rights = Rights(request, pair.trash if self._reads_as_root else self.source, checked)
+        self.rights = Rights(request, without_policy(pair.trash) if self._reads_as_root else self.source, checked)
 
     @property
     def cut(self) -> Cut:

@@ -248,7 +248,7 @@ class Trashing:
         any_state = change.guard or Guard(bucket.id, bucket.generation, ANY_SEQUENCE)
         if change.guard is not None and change.guard[:2] != (bucket.id, bucket.generation):
             return Plan(any_state._replace(generation=-1), fails=True)
-        if change.named is None and bucket.versioning is Versioning.ENABLED:
+        if any_state.newest is None or (change.named is None and bucket.versioning is Versioning.ENABLED):
             return Plan(any_state)
         # An id other than "null" always means the same version, so writes to its key need not fail the commit.
         if change.named not in (None, NULL_VERSION) and (doomed := look_up(change.named).version) is not None:
