@@ -1,4 +1,4 @@
-"""Rewinds and forks buckets through the administration API."""
+"""Rewinds, forks and restores buckets through the administration API."""
 
 from tests.support.commands import admin_request
 from tests.support.waiting import LONG_PATIENCE_S, wait_until
@@ -17,8 +17,8 @@ class BucketJobs:
         return admin_request(self.server, method, *path, body=fields or None, keys=self.keys)
 
     def start(self, kind, bucket, **fields):
-        """Start a "rewind", "fork" or "discard"."""
-        return self.call("POST", "buckets", bucket, kind, **fields)
+        """Start a "rewind", "fork", "discard" or "trash/restore"."""
+        return self.call("POST", "buckets", bucket, *kind.split("/"), **fields)
 
     def status(self, job):
         return self.call("GET", "bucket-jobs", job["id"])
@@ -43,6 +43,9 @@ class BucketJobs:
 
     def fork(self, bucket, target, **fields):
         return self.run("fork", bucket, target=target, **fields)
+
+    def restore(self, bucket, **fields):
+        return self.run("trash/restore", bucket, **fields)
 
     def thaw(self, bucket):
         return self.call("POST", "buckets", bucket, "thaw")
