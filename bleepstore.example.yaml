@@ -216,7 +216,8 @@ storage:
     scrub_bytes_per_s: 33554432 # bytes per second that an automatic scrub reads from each disk
     heal_bytes_per_s: 0         # bytes per second that each healing task reads and writes; 0: no limit
   tiered:
-    cold: aws                   # backend of the cold tier: aws, gcp or azure
+    cold: aws                   # backend of the cold tier: aws, gcp, azure or directory
+    directory: ""               # with cold: directory, an absolute path on a second disk or a NAS
     ack: hot                    # acknowledge a write when it is in the hot tier (hot) or in both tiers (cold)
     ack_timeout_s: 45           # with ack: cold, seconds that a write waits for the cold tier
     lag_max_bytes: auto         # reject uploads while this many bytes wait for the cold tier; auto: 95% of
@@ -228,7 +229,8 @@ storage:
     auto_rebuild: false         # if the data directory has no database at startup, rebuild the store that the cold tier
                                 # has
     hot:
-      max_bytes: 10737418240    # maximum size of the hot tier; in a cluster: in total, without redundancy
+      max_bytes: 10737418240    # maximum size of the hot tier; in a cluster: in total, without redundancy; unlimited:
+                                # never evict
   memory:
     max_size_bytes: 1073741824  # maximum total size of object data
     persistence: false          # write a snapshot file periodically, and load it at startup

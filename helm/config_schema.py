@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from bleepstore.config import all_settings
-from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Kind, Size, TextList
+from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Kind, Size, TextList, UnlimitedOr
 from bleepstore.config.sections.notifications import Targets
 from bleepstore.config.sections.trash import Keep
 from bleepstore.config.values.backends import Backends
@@ -68,7 +68,7 @@ def schema_of(kind: Kind[Any]) -> dict[str, Any]:
             return {"type": "integer", "minimum": kind.minimum, "maximum": kind.maximum}
         case Size():
             return dict(_NUMBER_IN_TEXT)
-        case AutoOr():
+        case AutoOr() | UnlimitedOr():
             return dict(_NUMBER_IN_TEXT)
         case Keep():
             return {"anyOf": [{"type": "string"}, {"const": False}]}  # YAML reads off as false

@@ -71,6 +71,7 @@ OBJECT_STORAGES = {
     "gcp": Entry("bleepstore.storage.gcp.backend:GcpStorage", extra="gcp"),
     "azure": Entry("bleepstore.storage.azure.backend:AzureStorage", extra="azure"),
 }
+COLD_TIERS = OBJECT_STORAGES | {"directory": Entry("bleepstore.storage.directory.backend:DirectoryStorage")}
 
 
 def metadata_store(name: str, config: Config) -> MetadataStore:
@@ -86,6 +87,12 @@ def metadata_store(name: str, config: Config) -> MetadataStore:
 def object_storage(name: str, config: Config) -> ObjectStorage:
     """Build the storage backend with this name, without opening it. Raises: ConfigError."""
     plugin = _load("storage.backend", STORAGE_GROUP, OBJECT_STORAGES, name)
+    return cast("ObjectStorage", plugin.from_config(config))  # type: ignore[attr-defined]  # checked by _load
+
+
+def cold_storage(config: Config) -> ObjectStorage:
+    """Build the storage of the `tiered` backend's cold tier, without opening it. Raises: ConfigError."""
+    plugin = _load("storage.tiered.cold", STORAGE_GROUP, COLD_TIERS, config.storage.tiered.cold)
     return cast("ObjectStorage", plugin.from_config(config))  # type: ignore[attr-defined]  # checked by _load
 
 

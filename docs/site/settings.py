@@ -21,6 +21,7 @@ from bleepstore.config.kinds import (
     Size,
     Text,
     TextList,
+    UnlimitedOr,
     fill,
     walk,
 )
@@ -139,6 +140,8 @@ def _values(kind: Kind[Any]) -> str:
             return f"a size from {_size(kind.minimum)} to {_size(kind.maximum)}"
         case AutoOr():
             return f"`auto`, or {_values(kind.kind)}"
+        case UnlimitedOr():
+            return f"`unlimited`, or {_values(kind.kind)}"
         case FlagOr():
             return f"`true`, `false` or `{kind.word}`"
         case Choice():

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from bleepstore.metadata.sqlite.connections import open_reader
+from bleepstore.storage.directory.backend import DirectoryStorage
 from tests.support.ports import free_port
 from tests.support.servers import STORAGE_PREFIX, RunningServer
 from tests.support.waiting import LONG_PATIENCE_S, wait_until
@@ -26,6 +27,12 @@ def tiered(service: Mapping[str, str], **settings: object) -> dict[str, str]:
     own = {"cold": service[f"{STORAGE_PREFIX}BACKEND"], **settings}
     variables = {f"{STORAGE_PREFIX}TIERED_{name.upper()}": str(value) for name, value in own.items()}
     return {**service, f"{STORAGE_PREFIX}BACKEND": "tiered", **variables}
+
+
+def directory(path: Path) -> dict[str, str]:
+    """Start a cold tier in a directory, and return the environment to pass to `tiered`."""
+    DirectoryStorage(str(path)).initialise()
+    return {f"{STORAGE_PREFIX}BACKEND": "directory", f"{STORAGE_PREFIX}TIERED_DIRECTORY": str(path)}
 
 
 def command(server: RunningServer, *words: str, code: int | None = 0) -> str:

@@ -87,6 +87,8 @@ class NewStore:
         from bleepstore.tiering.ownership import read_marker
 
         cold = TieredStorage.from_config(self.config).cold
+        if writes:
+            cold.start_if_blank()
         marker = read_marker(cold)
         if self.config.is_cluster and writes:
             is_loading = properties.LOADING.text(metadata) is not None  # the metadata may have the backup's id already

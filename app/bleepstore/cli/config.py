@@ -123,7 +123,11 @@ def _warn_about_cold_tier(config: Config) -> None:
         from bleepstore.tiering import backend, cold
 
         tier = backend.TieredStorage.from_config(config).cold
+        if tier.directory and (warning := tier.directory.same_disk_warning()):
+            _warn(warning)
         try:
+            if tier.directory and tier.directory.is_blank():
+                return
             if tier.storage.read_mark() is not None and not os.path.exists(config.metadata.path):
                 _warn(f"{tier.address} belongs to another store. To get that store back, run `bleepstore tier rebuild`")
         except S3Error as error:

@@ -12,7 +12,7 @@ import re
 import shlex
 import stat
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from errno import EACCES
@@ -75,7 +75,8 @@ def load_and_drop(
         _become(account)  # on NFS, root may be denied a file that the user can read
         return load()
     store = os.path.abspath(config.data_dir or directory)  # the configuration may keep the data elsewhere
-    volumes = _erasure_volumes(config, sources) if uses_data else []
+    disks = {"cluster.data_dir": [config.cluster.data_dir], "storage.erasure.disks": config.storage.erasure.disks}
+    volumes = _volumes(disks, sources) if uses_data and config.storage.uses_pool else []
     owned = next((path for path in volumes if _owner(path).uid), None)
     if store != directory and os.path.exists(os.path.join(store, LOCK_NAME)):
         account = _choose_account(wanted, store)
@@ -90,7 +91,8 @@ def load_and_drop(
         if uses_data and _is_below(store, directory) and not os.access(nearest_existing(directory), os.W_OK | os.X_OK):
             check_minio_data(directory)
             _prepare_directory(directory, account)
-    _prepare_empty_volumes(volumes, account)
+    cold = _volumes({"storage.tiered.directory": [config.storage.cold_directory]}, sources) if uses_data else []
+    _prepare_empty_volumes([*volumes, *cold], account)
     config = _with_readable_certificate(config)
     _become(account)
     if uses_data:
@@ -131,17 +133,14 @@ def _choose_account(wanted: Account, directory: str) -> Account:
     return wanted
 
 
-def _erasure_volumes(config: Config, sources: dict[str, str]) -> list[str]:
-    """Return the disks and the `cluster.data_dir` that flags or variables name, if these directories exist.
+def _volumes(settings: Mapping[str, Sequence[str]], sources: dict[str, str]) -> list[str]:
+    """Return the paths of the settings that flags or variables have set, if these directories exist.
 
     A path in the configuration file or through a symbolic link does not count, because the unprivileged user may control
     both. A missing directory is a volume that is not mounted, so root must not create it in the container.
     """
-    if not config.storage.uses_pool:
-        return []
-    settings = {"cluster.data_dir": [config.cluster.data_dir], "storage.erasure.disks": [*config.storage.erasure.disks]}
     names = (name for name in settings if sources.get(name, "").startswith(("--", "BLEEPSTORE_", ARGUMENTS, VOLUMES)))
-    paths = (os.path.abspath(path) for name in names for path in settings[name])
+    paths = (os.path.abspath(path) for name in names for path in settings[name] if path)
     return [path for path in paths if os.path.isdir(path) and os.path.realpath(path) == path]
 
 
@@ -177,7 +176,7 @@ def _written_paths(config: Config) -> list[str]:
     """Return the absolute paths of the local backends' data and of the audit file."""
     storage = config.storage
     paths = [storage.local.root_dir if storage.uses_root_dir else {"sqlite": storage.sqlite.path}.get(storage.backend)]
-    paths += storage.erasure.disks
+    paths += [*storage.erasure.disks, storage.cold_directory]
     paths += [str(dict(each.values).get(STORAGE_PATHS.get(each.kind, ""), "")) for each in storage.backends]
     return [os.path.abspath(path) for path in (*paths, config.observability.audit_file) if path]
 

@@ -1,4 +1,4 @@
-"""`bleepstore tier status`, `flush`, `rebuild` and `detach`."""
+"""`bleepstore tier init`, `status`, `flush`, `rebuild` and `detach`."""
 
 from __future__ import annotations
 
@@ -23,6 +23,7 @@ from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.runtime.data_lock import DataLocked
 from bleepstore.server.recovery import run_recovery
 from bleepstore.storage.base import MAIN
+from bleepstore.tiering.backend import TieredStorage
 from bleepstore.tiering.cold import ColdTier, reason_of
 from bleepstore.tiering.detach import detach
 from bleepstore.tiering.flush import flush, require_in_use
@@ -40,6 +41,7 @@ def add_command(commands: Commands, text: str) -> None:
     def add(name: str, command: Command, text: str) -> argparse.ArgumentParser:
         return group.add(name, partial(_run, command), text)
 
+    add("init", _init, "Start a cold tier in storage.tiered.directory. Make sure first that its disk is mounted.")
     parser = add("status", _status, "Show how far the cold tier is behind. The exit code is 0 if all is well.")
     parser.add_argument("--json", action="store_true", help="print the status as JSON")
     parser = add("flush", _flush, "Wait until the cold tier has every write so far. Works with or without a server.")
@@ -79,6 +81,17 @@ def _run(command: Command, invocation: Invocation) -> int:
         return print_error(ServiceUnavailable(reason_of(error)))
     except (BackupError, DataLocked, OSError) as error:
         return print_error(error)
+
+
+def _init(invocation: Invocation) -> int:
+    directory = TieredStorage.from_config(invocation.config).cold.directory
+    if directory is None:
+        raise ConfigError("storage.tiered.cold is a storage service, and only a directory needs this command")
+    directory.initialise()
+    print(f"tier init: {directory.path} is ready")
+    if warning := directory.same_disk_warning():
+        print(f"bleepstore: warning: {warning}", file=sys.stderr)
+    return OK
 
 
 def _status(invocation: Invocation) -> int:
@@ -146,8 +159,8 @@ def _report(text: str) -> None:
     print(f"… {text}", file=sys.stderr, flush=True)
 
 
-def _used(size_bytes: int, max_bytes: int) -> str:
-    return f"{binary_size(size_bytes)} of {binary_size(max_bytes)}"
+def _used(size_bytes: int, max_bytes: int | None) -> str:
+    return binary_size(size_bytes) + ("" if max_bytes is None else f" of {binary_size(max_bytes)}")
 
 
 def _time_ms(text: str) -> int:

@@ -21,6 +21,7 @@ from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.util.text_files import TypedNumber
 
 Auto = Literal["auto"]
+Unlimited = Literal["unlimited"]
 
 _TRUE = frozenset({"true", "yes", "on", "1"})
 _FALSE = frozenset({"false", "no", "off", "0"})
@@ -83,9 +84,9 @@ class Given:
     rank: int
 
 
-def setting[T](default: T, kind: Kind[T], help: str, *, is_secret: bool = False) -> T:
+def setting[T](default: T, kind: Kind[T], help: str, *, is_secret: bool = False, in_repr: bool = True) -> T:
     """Declare a field of a settings dataclass."""
-    declared: T = field(default=default, metadata={"kind": kind, "help": help, "is_secret": is_secret})
+    declared: T = field(default=default, repr=in_repr, metadata={"kind": kind, "help": help, "is_secret": is_secret})
     return declared
 
 
@@ -283,12 +284,29 @@ class AutoOr:
     kind: Kind[int]
 
     def parse(self, value: object) -> int | Auto:
-        if isinstance(value, str) and value.lower() == "auto":
-            return "auto"
-        try:
-            return self.kind.parse(value)
-        except ValueError as error:
-            raise ValueError(str(error).replace("expected", "expected auto, or", 1)) from None
+        number = _number_or("auto", self.kind, value)
+        return "auto" if number is None else number
+
+
+@frozen_dataclass
+class UnlimitedOr:
+    """A setting that is either "unlimited" or a value that another `Kind` parses."""
+
+    kind: Kind[int]
+
+    def parse(self, value: object) -> int | Unlimited:
+        number = _number_or("unlimited", self.kind, value)
+        return "unlimited" if number is None else number
+
+
+def _number_or(word: str, kind: Kind[int], value: object) -> int | None:
+    """Parse a number, or return None if the value is `word`."""
+    if isinstance(value, str) and value.lower() == word:
+        return None
+    try:
+        return kind.parse(value)
+    except ValueError as error:
+        raise ValueError(str(error).replace("expected", f"expected {word}, or", 1)) from None
 
 
 def host_and_port(text: str) -> tuple[str, int]:

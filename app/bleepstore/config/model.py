@@ -196,6 +196,11 @@ class Storage:
         return self.backend in ("local", "tiered") and not self.uses_pool
 
     @property
+    def cold_directory(self) -> str:
+        """The directory of the cold tier, or "" if the store has no such tier."""
+        return self.tiered.directory if self.backend == "tiered" else ""
+
+    @property
     def uses_pool(self) -> bool:
         """Whether the backend keeps blobs on `erasure.disks`, as the hot tier of a cluster does."""
         return self.backend == "erasure" or (self.backend == "tiered" and bool(self.erasure.disks))

@@ -6,6 +6,7 @@ exiting. Every wait here blocks its thread, so never wait in the gevent hub's th
 
 from __future__ import annotations
 
+import errno
 import threading
 import time
 from collections import deque
@@ -59,6 +60,35 @@ class Job:
                 self._changed.notify_all()
                 if self._requested > serving:
                     self.request()
+
+
+class TimeLimit:
+    """Makes calls to one disk, each in a thread of its own. Thread-safe.
+
+    While a call that has exceeded the limit is still running, new calls fail at once. A hung disk therefore holds few
+    threads, and a late call cannot undo the work of one that began after it had been given up.
+    """
+
+    def __init__(self, limit_s: float) -> None:
+        self._limit_s = limit_s
+        self._overdue: set[threading.Event] = set()
+
+    def call[T](self, function: Callable[[], T]) -> T:
+        """Return the function's result. Raises: its exception, or TimeoutError."""
+        ended = threading.Event()
+
+        def run(_: None) -> T:
+            try:
+                return function()
+            finally:
+                ended.set()
+
+        self._overdue.difference_update([each for each in self._overdue.copy() if each.is_set()])
+        if not self._overdue:
+            if results := in_parallel(run, [None], timeout_s=self._limit_s):
+                return results[None]
+            self._overdue.add(ended)
+        raise TimeoutError(errno.ETIMEDOUT, f"No answer for more than {self._limit_s:g} s")
 
 
 def run_all(jobs: Iterable[Job], wait_max_s: float) -> list[bool]:

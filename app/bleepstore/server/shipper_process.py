@@ -66,7 +66,7 @@ def main() -> None:
     with open(0, "rb", buffering=0, closefd=False) as unbuffered:
         config, server_id, lifeline = pickle.load(unbuffered)  # noqa: S301 - from the parent
     logging.configure(config.server.log_level, config.server.log_format)
-    if config.storage.tiered.ack == "hot":
+    if config.storage.tiered.ack == "hot" and not config.storage.cold_directory:  # a second disk should keep up
         os.nice(NICE)  # no client waits for this process until the lag has reached its limit
     finishing = threading.Event()
     _after(lambda: os.read(lifeline, 1), lambda: os._exit(1))

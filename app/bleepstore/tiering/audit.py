@@ -1,4 +1,4 @@
-"""Compares the listing of the cold tier's blobs with the blobs that it should have."""
+"""Compares each tier with the blobs that it should have, and copies those that it lacks."""
 
 from __future__ import annotations
 
@@ -8,11 +8,14 @@ from heapq import merge
 from itertools import chain, groupby, islice
 from typing import Final
 
+from bleepstore.config.sections.tiered import NO_LIMIT
 from bleepstore.core.ownership.check import FAR_FUTURE_MS
-from bleepstore.storage.base import BlobInfo
+from bleepstore.domain.errors import InternalError, ServiceUnavailable
+from bleepstore.storage.base import MAIN, BlobInfo
 from bleepstore.tiering.cold import ColdTier
 from bleepstore.tiering.log import PAGE_ROWS, Blob, CommitLog, State
 from bleepstore.tiering.tier import Tier
+from bleepstore.tiering.two_tiers import TwoTiers
 from bleepstore.tiering.uploads import ship_blob
 
 MISSING_MAX: Final = 100  # `count_missing` stops here
@@ -40,6 +43,37 @@ def count_missing(log: CommitLog, cold: ColdTier) -> int:
     unlisted = (each for each in _differences(log, cold, log.state().hwm) if isinstance(each, Blob))
     missing = (blob for blob in unlisted if blob.is_lost or not cold.has_blob(blob, reads=False))
     return len(list(islice(missing, MISSING_MAX)))
+
+
+def complete_hot_tier(tier: Tier) -> int:
+    """Run `fetch_all` if an unlimited hot tier lacks blobs, as it does after a rebuild. Otherwise return 0."""
+    blobs = chain.from_iterable(tier.log.all_blobs())
+    if tier.hot.max_bytes != NO_LIMIT or all(blob.is_dropped or tier.hot.has(blob.ref) for blob in blobs):
+        return 0
+    return fetch_all(tier)
+
+
+def fetch_all(tier: Tier, *, repairs: bool = False) -> int:
+    """Give the hot tier a copy of every blob, and return the number of those that neither tier can supply.
+
+    `repairs` also verifies the copies that the hot tier has.
+    """
+    backend, monitor = tier.store.features[TwoTiers], tier.store.ownership
+    monitor.recognise(MAIN)
+    if not (health := tier.store.storage.members()[MAIN].check()).ok:
+        raise ServiceUnavailable(health.detail)
+
+    def is_missing(blob: Blob) -> bool:
+        try:
+            backend.fetch(blob, repairs=repairs)
+        except InternalError:
+            return True
+        return False
+
+    return sum(
+        sum(tier.concurrently(is_missing, (blob for blob in page if not blob.is_dropped)))
+        for page in tier.log.all_blobs()
+    )
 
 
 def _differences(log: CommitLog, cold: ColdTier, hwm: int) -> Iterator[Blob | BlobInfo]:

@@ -25,7 +25,7 @@ class TieredStorage(TwoTiers, LocalStorage):
     @classmethod
     def from_config(cls, config: Config, watch: Watch | None = None) -> TwoTiers:  # type: ignore[override]
         """On a node of a cluster, return a backend whose hot tier is the pool."""
-        cold = registry.object_storage(config.storage.tiered.cold, config)
+        cold = registry.cold_storage(config)
         assert isinstance(cold, RemoteStorage)
         cold.watch = watch or cold.watch
         if not config.storage.uses_pool:

@@ -13,6 +13,7 @@ from bleepstore.backup.blob_copy import Damaged, verified
 from bleepstore.core.objects.read import chunks
 from bleepstore.domain.errors import BlobMissing, InternalError, ServiceUnavailable
 from bleepstore.storage.base import CHUNK_MAX_BYTES, BlobWriter
+from bleepstore.storage.directory.backend import DirectoryStorage
 from bleepstore.storage.remote.backend import RemoteStorage
 from bleepstore.tiering import history
 from bleepstore.tiering.history import SEGMENT, LogFile
@@ -38,6 +39,21 @@ class ColdTier:
         with self._connecting:
             self._storage.open()
         return self._storage
+
+    @property
+    def directory(self) -> DirectoryStorage | None:
+        """The storage, if the cold tier is a directory."""
+        return self._storage if isinstance(self._storage, DirectoryStorage) else None
+
+    @property
+    def advice(self) -> str:
+        """What to do if the tier lacks the expected data."""
+        return "Check the path and the disk" if self.directory else "Check the bucket and the prefix"
+
+    def start_if_blank(self) -> None:
+        """Start a tier in a new directory. Call this only for a store that has never had a cold tier."""
+        if self.directory and self.directory.is_blank():
+            self.directory.initialise()
 
     def read_blob(self, blob: Blob) -> Iterator[bytes]:
         """Yield a blob's chunks. Raises: BlobMissing; Damaged, after the last chunk."""

@@ -10,7 +10,7 @@ from bleepstore.backup.blob_copy import Damaged
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.gc.pins import is_pinned
 from bleepstore.domain.errors import BlobMissing
-from bleepstore.tiering.audit import audit_blobs
+from bleepstore.tiering.audit import audit_blobs, complete_hot_tier
 from bleepstore.tiering.checkpoints import record_checkpoint, upload_checkpoint
 from bleepstore.tiering.history import CHECKPOINT, Gap, LogFile, Replay, route
 from bleepstore.tiering.log import State
@@ -44,6 +44,9 @@ class Compactor:
     def _maintain(self, state: State, *, forces_checkpoint: bool) -> None:
         tier = self._tier
         tier.ownership.require(state.timeline)
+        if state.shipping_error:  # the cold tier may be full, and the steps below would fail before they free space
+            tier.cold.storage.clean_up()
+            self._prune(state, tier.cold.files())
         files = tier.cold.files()
         try:
             base, replays = route(files, state.timeline, state.hwm)
@@ -59,6 +62,7 @@ class Compactor:
             audit_blobs(tier, state)
             tier.cold.storage.clean_up()
             self._audited_ms = self._steady_ms()
+            complete_hot_tier(tier)
 
     def _is_checkpoint_due(self, base: LogFile, replays: Sequence[Replay]) -> bool:
         if sum(replay.segment.size_bytes for replay in replays) >= max(base.size_bytes, REPLAY_MIN_BYTES):

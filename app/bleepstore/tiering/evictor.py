@@ -7,6 +7,7 @@ from itertools import compress, islice
 from math import inf
 from typing import Final
 
+from bleepstore.config.sections.tiered import NO_LIMIT
 from bleepstore.domain.types import BlobRef
 from bleepstore.tiering.log import Blob
 from bleepstore.tiering.tier import Tier
@@ -23,7 +24,8 @@ class Evictor:
         self._tier = tier
 
     def is_due(self) -> bool:
-        return self._tier.hot.used_bytes > START_SHARE * self._budget_bytes()
+        hot, budget_bytes = self._tier.hot, self._budget_bytes()  # this also tells a pool which disks answer
+        return hot.max_bytes != NO_LIMIT and hot.used_bytes > START_SHARE * budget_bytes
 
     def step(self) -> bool:
         """Measure the hot tier, and evict if it is nearly full. Return False if too little could be evicted.

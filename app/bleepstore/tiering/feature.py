@@ -41,6 +41,8 @@ class Tiering(Feature):
     def prepare(self, start: Start) -> None:
         """Set the fence now, because a fenced store must not claim its further backends."""
         tier = Tier.of(start.store)
+        if tier.cold.directory and (warning := tier.cold.directory.same_disk_warning()):
+            start.warn(warning)
         if problem := tier.log.why_unused() or (tier.ownership.check_at_start() if start.checks_cold_tier else ""):
             start.warn(problem)
 

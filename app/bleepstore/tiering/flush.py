@@ -7,8 +7,9 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from bleepstore.domain.errors import ServiceUnavailable
-from bleepstore.tiering.audit import audit_blobs
+from bleepstore.domain.errors import S3Error, ServiceUnavailable
+from bleepstore.tiering.audit import audit_blobs, complete_hot_tier
+from bleepstore.tiering.cold import reason_of
 from bleepstore.tiering.compactor import Compactor
 from bleepstore.tiering.history import Gap, route
 from bleepstore.tiering.ownership import Overtaken
@@ -35,6 +36,11 @@ def flush(tier: Tier, timeout_s: float, report: Callable[[str], object], *, forc
         raise ServiceUnavailable(
             f"The log is shipped, but {lost} blobs are lost. `bleepstore fsck` names their objects."
         )
+    try:
+        if missing := complete_hot_tier(tier):
+            raise ServiceUnavailable(f"{missing} cold copies are damaged. `bleepstore fsck` names their objects.")
+    except S3Error as error:
+        raise ServiceUnavailable(f"The log is shipped, but the hot tier lacks blobs: {reason_of(error)}") from error
     return hwm
 
 

@@ -38,7 +38,7 @@ class HotDirectory(HotTier):
         storage = _CountingStorage(config, self._count)
         root_dir = settings.local.root_dir
         reserve_bytes = chosen(settings.reserve_bytes, None)
-        super().__init__(storage, root_dir, config.data_dir or ".", settings.tiered.hot.max_bytes, reserve_bytes)
+        super().__init__(storage, root_dir, config.data_dir or ".", settings.tiered.hot.limit_bytes, reserve_bytes)
         self.files = LocalStorage(root_dir)  # never opened, so that it creates nothing below an empty mount point
 
     @property

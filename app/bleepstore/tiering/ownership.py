@@ -132,6 +132,8 @@ class Ownership:
         raise Overtaken(f"Another server has shipped to {self._cold.address} during the takeover.")
 
     def _read_cold_tier(self, state: State) -> tuple[OwnershipMarker | None, list[LogFile]]:
+        if not (state.timeline or state.next_timeline):
+            self._cold.start_if_blank()
         marker = read_marker(self._cold, (state.timeline, state.next_timeline))
         files = self._cold.files()
         if marker is not None and self._is_late(state, marker, files):
@@ -163,7 +165,7 @@ class Ownership:
         """Return why this database must not continue the cold tier's history, or "" if it may."""
         if marker is None:
             if state.timeline:
-                return "has no identity.json, so it is not this store's cold tier. Check the bucket and the prefix"
+                return f"has no identity.json, so it is not this store's cold tier. {self._cold.advice}"
             found = first_blobs(self._cold.storage, SCANNED)
             return "holds data of another store" if files or len(self._log.blobs(found)) < len(found) else ""
         owned_timeline = state.timeline if state.is_owner else ""

@@ -84,6 +84,7 @@ def rebuild_if_missing(cold: ColdTier, path: str, report: Callable[[str], object
     if os.path.lexists(path):
         return
     try:
+        cold.start_if_blank()
         if cold.files():
             rebuild(cold, path, None, report)
         else:
@@ -95,7 +96,7 @@ def rebuild_if_missing(cold: ColdTier, path: str, report: Callable[[str], object
 def _target(cold: ColdTier, files: Sequence[LogFile], time_ms: int | None) -> tuple[str, int]:
     oldest = next((file for file in files if file.kind == CHECKPOINT), None)
     if oldest is None:
-        raise Gap(f"{cold.address} has no checkpoint of a tiered store. Check the bucket and the prefix.")
+        raise Gap(f"{cold.address} has no checkpoint of a tiered store. {cold.advice}.")
     if time_ms is None:
         return files[-1].timeline, files[-1].last
     if time_ms < oldest.last_ms:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from bleepstore.config.sections.tiered import NO_LIMIT
 from bleepstore.core.store import Store
 from bleepstore.domain.types import Health
 from bleepstore.metadata import properties
@@ -32,10 +34,10 @@ class Status(NamedTuple):
     lwm: int
     hwm: int
     lag_bytes: int
-    lag_max_bytes: int
+    lag_max_bytes: int | None  # None: unlimited
     lag_seconds: float
     hot_bytes: int
-    hot_max_bytes: int
+    hot_max_bytes: int | None
     blobs_lost: int
     is_fenced: bool
     checkpoint_ms: int | None  # the time of the newest checkpoint
@@ -46,7 +48,7 @@ class Status(NamedTuple):
 def read_status(tier: Tier) -> Status:
     log = tier.log
     if not log.is_active:
-        limits = {"lag_max_bytes": tier.settings.lag_limit_bytes, "hot_max_bytes": tier.hot.max_bytes}
+        limits = {"lag_max_bytes": _limit(tier.settings.lag_limit_bytes), "hot_max_bytes": _limit(tier.hot.max_bytes)}
         numbers = (limits.get(name, 0) for name in _GAUGES)
         return Status._make((*numbers, False, None, {"not in use": log.why_unused()}, None))
     state = log.state()
@@ -62,9 +64,9 @@ def read_status(tier: Tier) -> Status:
         advice = "uploads get SlowDown until the whole store is shipped; raise hot.max_bytes meanwhile"
         problems["hot tier too small"] = advice
     return Status(
-        lwm=state.lwm, hwm=state.hwm, lag_bytes=state.lag_bytes, lag_max_bytes=state.lag_max_bytes,
+        lwm=state.lwm, hwm=state.hwm, lag_bytes=state.lag_bytes, lag_max_bytes=_limit(state.lag_max_bytes),
         lag_seconds=0 if waiting_since_ms is None else max(tier.store.now_ms() - waiting_since_ms, 0) / 1_000,
-        hot_bytes=max(tier.hot.used_bytes, 0), hot_max_bytes=tier.hot.max_bytes, blobs_lost=lost,
+        hot_bytes=max(tier.hot.used_bytes, 0), hot_max_bytes=_limit(tier.hot.max_bytes), blobs_lost=lost,
         is_fenced=bool(state.fence), checkpoint_ms=None if newest is None else newest.last_ms,
         problems={kind: text for kind, text in problems.items() if text}, shipper=properties.SHIPPER.text(log.metadata),
     )  # fmt: skip
@@ -92,7 +94,12 @@ def health(store: Store) -> Health:
 
 def tier_gauges(store: Store) -> list[Metric]:
     status = read_status(Tier.of(store))
+    values = {name: inf if value is None else value for name, value in status._asdict().items()}
     return [
-        *(gauge(f"tier_{name}", text, {(): getattr(status, name)}) for name, text in _GAUGES.items()),
+        *(gauge(f"tier_{name}", text, {(): values[name]}) for name, text in _GAUGES.items()),
         gauge("tier_problems", "Problems that `bleepstore tier status` reports", {(): len(status.problems)}),
     ]
+
+
+def _limit(limit_bytes: int) -> int | None:
+    return None if limit_bytes == NO_LIMIT else limit_bytes

@@ -25,6 +25,7 @@ from bleepstore.tiering.tier import Tier
 POLL_S: Final = 0.05
 ACK_POLL_S: Final = 0.005  # while clients wait for the shipper
 SEAL_AFTER_S: Final = 1.0  # commits are batched for this long, because services charge for each upload
+DIRECTORY_SEAL_AFTER_S: Final = 0.25
 CHECK_OWNER_EVERY_S: Final = 30.0
 MAINTAIN_EVERY_S: Final = 600.0
 RESCAN_AFTER_S: Final = 5.0
@@ -51,17 +52,17 @@ def run(tier: Tier, finishing: threading.Event, lease: Lease) -> None:
         _read_once(tier, finishing)
         finishing.wait()
         return
-    has_shipped = threading.Event()
-    for task in (partial(_evict, tier, lease), partial(_compact, tier, lease, has_shipped)):
+    has_claimed = threading.Event()
+    for task in (partial(_evict, tier, lease), partial(_compact, tier, lease, has_claimed)):
         threading.Thread(target=task, daemon=True).start()
     with tier.hot.lock("shipper", waits=True):
         while True:
             try:
-                _ship(tier, lease, finishing, has_shipped)
+                _ship(tier, lease, finishing, has_claimed)
             except S3Error as error:  # the metadata is not available
                 log_failure("shipping", error)
                 finishing.wait(SEAL_AFTER_S)
-            has_shipped.clear()
+            has_claimed.clear()
             if finishing.wait(POLL_S):
                 return
 
@@ -81,10 +82,11 @@ def _read_once(tier: Tier, finishing: threading.Event) -> None:
         finishing.wait(pause_after(failures, RETRY_MIN_S, RETRY_MAX_S))
 
 
-def _ship(tier: Tier, lease: Lease, finishing: threading.Event, has_shipped: threading.Event) -> None:
+def _ship(tier: Tier, lease: Lease, finishing: threading.Event, has_claimed: threading.Event) -> None:
     """Ship in a new timeline for as long as this process holds the lease."""
     shipper = Shipper(tier)
     is_eager = tier.settings.ack == "cold"
+    seal_after_s = DIRECTORY_SEAL_AFTER_S if tier.cold.directory else SEAL_AFTER_S
     began_s = 0.0
     failures = 0
     last = 0  # while finishing, the position up to which to ship
@@ -98,15 +100,17 @@ def _ship(tier: Tier, lease: Lease, finishing: threading.Event, has_shipped: thr
         if is_finishing and state.hwm >= last:
             return
         is_full = waiting >= PAGE_ROWS or state.lag_bytes >= shipper.batch_bytes
-        is_due = waiting and (is_eager or is_finishing or is_full or idle_s >= SEAL_AFTER_S)
+        is_due = waiting and (is_eager or is_finishing or is_full or idle_s >= seal_after_s)
         must_check_owner = not shipper.is_owner or idle_s >= CHECK_OWNER_EVERY_S
         if not (is_due or failures or must_check_owner):
             finishing.wait(ACK_POLL_S if is_eager else POLL_S)
             continue
         began_s = time.monotonic()
-        if _attempt(tier, lease, "shipping", shipper.step):
+        is_shipped = _attempt(tier, lease, "shipping", shipper.step)
+        if shipper.is_owner:  # also after a failure, because the compactor may free the space that was lacking
+            has_claimed.set()
+        if is_shipped:
             failures = 0
-            has_shipped.set()
         elif is_finishing:
             _log.warning("tier.not_flushed", extra={"commits": waiting, "lag_bytes": state.lag_bytes})
             return
@@ -143,10 +147,10 @@ def _evict(tier: Tier, lease: Lease) -> None:
             time.sleep(pause_after(failures, RETRY_MIN_S, RETRY_MAX_S))
 
 
-def _compact(tier: Tier, lease: Lease, has_shipped: threading.Event) -> None:
+def _compact(tier: Tier, lease: Lease, has_claimed: threading.Event) -> None:
     compactor = Compactor(tier, partial(await_cold, tier.log, CHECKPOINT_WAIT_MAX_S))
     while True:
-        has_shipped.wait()
+        has_claimed.wait()
         is_done = _attempt(tier, lease, "compaction", compactor.step)
         time.sleep(MAINTAIN_EVERY_S if is_done else 6 * RETRY_MAX_S)
 

@@ -187,6 +187,12 @@ def advise_sequential(fd: int) -> None:
         os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_SEQUENTIAL)
 
 
+def drop_cached(fd: int) -> None:
+    """Drop a synced file's pages from the page cache, where that is possible."""
+    if hasattr(os, "posix_fadvise"):
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 def advise_huge_pages(memory: mmap.mmap) -> None:
     """Have the kernel back a mapping with huge pages, if possible."""
     with suppress(AttributeError, OSError):

@@ -12,6 +12,7 @@ import pytest
 
 from tests.packaging.image.conftest import BODY, SECRET_KEY, Container, Run, docker, put_and_get, wait_until_answered
 from tests.packaging.image.privileges import USER, owners, refusal, rights, users
+from tests.support import tiers
 from tests.support.components import require_root
 from tests.support.ports import free_port
 from tests.support.waiting import PATIENCE_S, attempts
@@ -50,6 +51,13 @@ def fill_as(run: Run, data: Path, user: str) -> None:
 
 def only(uid: int, gid: int = 0, groups: str = "") -> set[tuple[str, ...]]:
     return {(str(uid), str(gid), groups, "0" * 16)}
+
+
+def test_an_empty_volume_of_root_becomes_the_cold_tier(run: Run, data: Path) -> None:
+    (cold := data.with_name("cold")).mkdir(0o755)
+    settings = tiers.tiered({"BLEEPSTORE_STORAGE_BACKEND": "directory"}, directory="/cold", ack="cold")
+    serving(run, data, "-v", f"{cold}:/cold", **settings)
+    assert (cold / "identity.json").stat().st_uid == USER
 
 
 def test_root_owned_directory_becomes_group_writable_and_its_contents_are_unchanged(run: Run, data: Path) -> None:

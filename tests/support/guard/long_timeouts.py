@@ -58,6 +58,8 @@ TIMEOUTS = {
     "origins.key_locks": ("LOCK_WAIT_MAX_S",),
     "runtime": ("QUEUE_WAIT_MAX_S",),
     "storage.aws.credentials": ("METADATA_TIMEOUT_S",),
+    "storage.directory.backend": ("CHECK_MAX_S",),
+    "storage.directory.upstream": ("CALL_MAX_S",),
     "storage.erasure.backend": ("CHECK_WAIT_MAX_S",),
     "storage.erasure.calls": ("HUNG_S", "NEEDED_HUNG_S", "WAIT_MAX_S"),
     "storage.erasure.disks.local": ("HUNG_S",),

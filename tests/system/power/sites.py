@@ -33,6 +33,7 @@ ONE_PROCESS = {
     "one-disk": {},
     "erasure-sqlite": {"BLEEPSTORE_STORAGE_BACKEND": "erasure"},
     "tiered": {},
+    "directory-tier": {},
     "rocksdb": {"BLEEPSTORE_METADATA_ENGINE": "rocksdb"},
     "jsonl": {"BLEEPSTORE_METADATA_ENGINE": "local"},
     "sqlite-backend": {"BLEEPSTORE_STORAGE_BACKEND": "sqlite"},
@@ -71,6 +72,9 @@ class Installation:
             self.gate.submit(self.cold[0].start).result().client().create_bucket(Bucket=gateways.BUCKET)
             service = gateways.aws_environment(self.cold[0].endpoint, self.cold[0])
             environ |= tiers.tiered(service, hot_max_bytes=HOT_BYTES)
+        if setup == "directory-tier":  # the server starts the tier by itself, because the directory is a mount point
+            cold = {"BLEEPSTORE_STORAGE_BACKEND": "directory"}
+            environ |= tiers.tiered(cold, directory=self.add_disk("cold"), hot_max_bytes=HOT_BYTES)
         if setup in ("erasure-sqlite", FOUR_DISKS):
             disks = [str(self.add_disk(f"disk{number}")) for number in (1, 2, 3, 4)]
             environ |= {"BLEEPSTORE_STORAGE_ERASURE_DISKS": ",".join(disks)}

@@ -50,10 +50,11 @@ def test_cuts_under_load_lose_nothing(tmp_path: Path, setup: str, file_system: s
             site.assert_returns_whole()
         if setup == "gateway":
             assert_serves_its_files(site)
-        if site.cold:
+        if "tier" in setup:
             site.succeed("tier", "flush")
             site.kill()
-            site.gate.submit(site.cold[0].start).result()
+            for service in site.cold:
+                site.gate.submit(service.start).result()
             environ = {name: value for name, value in site.servers[0].environ.items() if "TEST" not in name}
             copy = tiers.rebuilt(RunningServer(tmp_path, environ=environ), tmp_path / "rebuilt", "--read-only")
             site.cold.append(copy)
@@ -62,6 +63,24 @@ def test_cuts_under_load_lose_nothing(tmp_path: Path, setup: str, file_system: s
             if setup in ONE_PROCESS:
                 site.stop()  # some engines admit only one process
             site.assert_sound()
+
+
+@pytest.mark.parametrize("file_system", FILE_SYSTEMS)
+def test_with_ack_cold_a_directory_alone_has_every_write_after_a_cut(tmp_path: Path, file_system: str) -> None:
+    """No server runs after the cut, so nothing can be shipped again. This fails if the directory's files are not synced."""
+    with Installation.built("directory-tier", tmp_path, file_system) as site:
+        site.servers[0].environ |= {"BLEEPSTORE_STORAGE_TIERED_ACK": "cold"}
+        environ = {name: value for name, value in site.servers[0].environ.items() if "TEST" not in name}
+        site.start()
+        for number in range(CUTS["directory-tier"]):
+            cut_under_load(site)
+            copy = tiers.rebuilt(RunningServer(tmp_path, environ=environ), tmp_path / f"copy{number}", "--read-only")
+            try:
+                assert site.load.complaints([copy.start()]) == []
+            finally:
+                copy.kill9()
+            site.switch_on()
+            site.wait_until_serving()
 
 
 def test_a_server_that_does_not_sync_its_commits_is_found(tmp_path: Path) -> None:

@@ -1,7 +1,7 @@
 """Tests that the current code continues, and rebuilds, a tiered store that a released version wrote.
 
-`python -m tests.system.released.test_cold_tier` writes the last archive with the code of this checkout. Its `data/cold` has the
-objects of the cold tier.
+`python -m tests.system.released.test_cold_tier` writes the last archive with the code of this checkout. Its
+`data/cold/p` is the cold tier: a directory since 0.39, and a copy of a service's objects before that.
 """
 
 # ruff: noqa: F811 - imported fixtures
@@ -13,19 +13,23 @@ from pathlib import Path
 
 import pytest
 
+from tests.support import tiers
+from tests.support.servers import RunningServer
 from tests.system.released.make import pack
 from tests.system.released.stores import unpack
 from tests.system.tiering.nodes import Cluster, clock, rqlite  # noqa: F401 - fixtures
-from tests.system.tiering.simulation import KEEP_MS, Clock, Machine, UnreliableService, rebuild_in
+from tests.system.tiering.simulation import KEEP_MS, Clock, Machine, UnreliableDirectory, UnreliableService, rebuild_in
+from tests.unit.core.world import BUCKET
 
-NAMES = ("tier-v0.9/schema8-tiered", "tier-v0.11/schema8-tiered")
+NAMES = ("tier-v0.9/schema8-tiered", "tier-v0.11/schema8-tiered", "tier-v0.39/schema8-directory")
 SHIPPED = {"a": b"in the checkpoint", "b": b"in a segment", "c": b"inline, on a second timeline"}
 UNSHIPPED = {"d": b"only in the hot tier"}
 
 
 def make() -> Path:
     with tempfile.TemporaryDirectory() as folder:
-        data, service = Path(folder) / "data", UnreliableService()
+        data = Path(folder) / "data"
+        service = UnreliableDirectory(data / "cold")
         with closing(Machine.new(data, service, Clock())) as machine:
             machine.tier.ownership._seen_as = "/data/metadata.db"
             for key, write in (("a", machine.put), ("b", machine.put), ("c", machine.publish)):
@@ -35,9 +39,6 @@ def make() -> Path:
             machine.put("d", UNSHIPPED["d"])
             machine.evict()
         (data / "metadata.db.ballast").unlink(missing_ok=True)
-        for name, content in service.objects.items():
-            (data / "cold" / name).parent.mkdir(parents=True, exist_ok=True)
-            (data / "cold" / name).write_bytes(content)
         return pack(NAMES[-1], Path(folder))
 
 
@@ -70,6 +71,21 @@ def test_a_cluster_continues_a_released_cold_tier(name, tmp_path, rqlite, clock)
     rebuild_in(tmp_path / "rebuilt", service)
     with closing(Machine(tmp_path / "rebuilt", service, clock)) as machine:
         assert machine.contents() == SHIPPED | {"e": b"from the cluster"}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("name", NAMES)
+def test_a_server_is_rebuilt_from_the_released_files_as_a_directory_tier(name: str, tmp_path: Path) -> None:
+    cold = unpack(name, tmp_path).data_dir / "cold" / "p"
+    environ = tiers.tiered({"BLEEPSTORE_STORAGE_BACKEND": "directory"}, directory=cold)
+    environ["BLEEPSTORE_AUTH_ENABLED"] = "false"  # the bucket belongs to a user of the simulation
+    server = tiers.rebuilt(RunningServer(tmp_path, environ=environ), tmp_path / "rebuilt")
+    try:
+        s3 = server.start().client()
+        assert {key: s3.get_object(Bucket=BUCKET, Key=key)["Body"].read() for key in SHIPPED} == SHIPPED
+        tiers.command(server, "tier", "flush")
+    finally:
+        server.kill9()
 
 
 def service_with(cold: Path) -> UnreliableService:

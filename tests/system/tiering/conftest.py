@@ -20,6 +20,11 @@ BUCKET = "tiered"
 
 in_a_cluster = pytest.mark.parametrize("site", ["cluster"], indirect=True)
 in_both_modes = pytest.mark.parametrize("site", ["machine", "cluster"], indirect=True)
+on_every_site = pytest.mark.parametrize("site", ["machine", "cluster", "directory"], indirect=True)
+on_both_colds = pytest.mark.parametrize(
+    "site", ["machine", pytest.param("directory", marks=pytest.mark.full)], indirect=True
+)
+on_a_directory = pytest.mark.parametrize("site", ["directory"], indirect=True)
 
 
 class TieredServer:
@@ -87,6 +92,35 @@ class TieredServer:
         self.use(copy)
 
 
+class SecondDisk:
+    """A directory that can be unmounted, which leaves an empty mount point. It takes the place of the proxy."""
+
+    def __init__(self, path):
+        self.path, self._aside = path, path.with_name(f"{path.name}.unmounted")
+
+    def go_away(self):
+        self.path.rename(self._aside)
+        self.path.mkdir()
+
+    def come_back(self):
+        assert not list(self.path.iterdir()), "something was written below the empty mount point"
+        self._aside.rename(self.path)
+
+
+class DirectorySite(TieredServer):
+    """The cold tier is the directory `cold`."""
+
+    def __init__(self, folder, stack):
+        self.folder, self._stack, self.cold = folder, stack, folder / "cold"
+        self.proxy, self.gateway = SecondDisk(self.cold), tiers.directory(self.cold)
+
+    def take_from_cold(self, part):
+        path = next(each for each in sorted(self.cold.rglob("*")) if part in str(each) and each.is_file())
+        content = path.read_bytes()
+        path.unlink()
+        return lambda: path.write_bytes(content)
+
+
 class ClusterSite(TieredServer):
     """Three nodes use the cold tier. `server` is the first of them."""
 
@@ -151,9 +185,12 @@ def service(server, s3):
 
 @pytest.fixture
 def site(request, tmp_path):
-    """Provide one machine in front of another BleepStore, or a cluster in front of MinIO."""
+    """Provide one machine in front of another BleepStore or of a directory, or a cluster in front of MinIO."""
+    kind = getattr(request, "param", "machine")
     with ExitStack() as stack:
-        if getattr(request, "param", "machine") == "cluster":
+        if kind == "cluster":
             yield stack.enter_context(cluster_on_minio(tmp_path))
+        elif kind == "directory":
+            yield DirectorySite(tmp_path, stack)
         else:
             yield TieredServer(request.getfixturevalue("service"), tmp_path, stack)

@@ -23,6 +23,7 @@ from bleepstore.core.hooks import ColdCopies, Confirmation
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import Content, NewBucket, NewVersion, Removal
 from bleepstore.metadata.sqlite.store import SqliteStore
+from bleepstore.storage.directory.upstream import Directory
 from bleepstore.storage.remote.retry import Kind
 from bleepstore.storage.remote.upstream import Entry, Page
 from bleepstore.tiering import startup
@@ -38,6 +39,7 @@ from bleepstore.tiering.tier import Tier
 from bleepstore.tiering.two_tiers import TwoTiers
 from tests.contract.storage_contract import FAR_FUTURE_MS, put, read_all
 from tests.support.stores import store_of
+from tests.support.waiting import NEVER_S
 from tests.unit.core.world import BUCKET, OWNER, START_MS, md5
 from tests.unit.storage.remote.service import Service, Stream, TestedStorage, VendorError
 
@@ -104,6 +106,31 @@ class UnreliableService(Service):
         self.interrupt()
         yield
         self.interrupt()
+
+
+class UnreliableDirectory(Directory):
+    """A real directory with the faults of `UnreliableService`."""
+
+    def __init__(self, path):
+        (path / "log").mkdir(parents=True)
+        super().__init__(str(path), NEVER_S)
+        self.path, self.interrupt, self.spoil = path, lambda: None, lambda content: content
+
+    def call(self, function, *arguments):
+        self.interrupt()
+        result = super().call(function, *arguments)
+        self.interrupt()
+        return result
+
+    def classify(self, error):
+        return Service().classify(error) or super().classify(error)
+
+    def put(self, name, content):
+        super().put(name, self.spoil(bytes(content)))
+
+    def blob(self, ref):
+        path = self.path / name_of(ref)
+        return path.read_bytes() if path.exists() else None
 
 
 class ServiceStorage(TestedStorage):
@@ -230,11 +257,11 @@ def rebuild_in(directory, service, time_ms=None, **options):
 
 
 class Simulation:
-    def __init__(self, directory: Path, seed: int, clock=None):
+    def __init__(self, directory: Path, seed: int, clock=None, service=None):
         self.dice = random.Random(seed)
         self.counts = Counter()
         self._directories = (directory / str(number) for number in itertools.count())
-        self.service, self.clock = UnreliableService(), clock or Clock()
+        self.service, self.clock = service or UnreliableService(), clock or Clock()
         self.machine = self._start(next(self._directories)).with_bucket()
         self.machine.flush()
         self.former = None  # a machine that was taken for lost, but still runs

@@ -11,7 +11,7 @@ from tests.api.s3.kinds import CUSTOMER
 from tests.support import gateways
 from tests.support.damage import download, flip, put_damaged
 from tests.support.waiting import wait_until
-from tests.system.tiering.conftest import BUCKET
+from tests.system.tiering.conftest import BUCKET, on_both_colds
 
 pytestmark = pytest.mark.full
 
@@ -27,6 +27,7 @@ def shipped(site, key, data, **more):
     return path
 
 
+@on_both_colds
 def test_reads_the_scrub_and_a_backup_repair_the_hot_copy(site):
     site.start()
     for data in (LONG, SHORT):

@@ -35,7 +35,7 @@ from tests.support.process_tree import pidfd_open, tree
 from tests.support.waiting import PATIENCE_S, wait_until
 from tests.system.reliability import aftermath
 from tests.system.reliability.crashes.storm import Plan, Storm
-from tests.system.tiering.conftest import BUCKET, in_both_modes
+from tests.system.tiering.conftest import BUCKET, in_both_modes, on_both_colds, on_every_site
 from tests.system.tiering.kill_points import FIRST_RUN, KILL_POINTS, MIB, body, put_unless_stuck
 
 pytestmark = pytest.mark.full
@@ -66,6 +66,7 @@ def test_a_kill_at_any_request_of_the_shipper_loses_nothing(site, seed):
     assert site.contents() == written
 
 
+@on_both_colds
 def test_a_kill_storm_loses_nothing(site):
     """T-02, at random moments."""
     site.start(workers=2)
@@ -77,7 +78,7 @@ def test_a_kill_storm_loses_nothing(site):
     assert "errors 0" in site.run("fsck")
 
 
-@in_both_modes
+@on_every_site
 def test_writes_go_on_during_an_outage_until_the_lag_is_at_its_limit(site):
     """T-03."""
     site.start(hot_max_bytes=30 * MIB, lag_max_bytes=19 * MIB)
@@ -102,6 +103,7 @@ def test_writes_go_on_during_an_outage_until_the_lag_is_at_its_limit(site):
     assert site.contents() == written
 
 
+@on_both_colds
 def test_with_ack_cold_a_write_that_is_not_shipped_is_not_acknowledged(site):
     site.start()
     site.proxy.go_away()
@@ -227,7 +229,7 @@ def test_no_wrong_byte_passes_a_service_that_spoils_a_fifth_of_its_transfers(sit
     assert site.contents() == written
 
 
-@in_both_modes
+@on_every_site
 def test_a_second_shipper_leaves_no_gap(site):
     """T-07. This shipper ignores the lock or the lease that would exclude it."""
     site.start(ack="cold", ack_timeout_s=3_600)

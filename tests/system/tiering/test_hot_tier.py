@@ -12,14 +12,14 @@ import pytest
 from bleepstore.tiering.refills import REFILL_WAIT_MAX_BYTES
 from tests.support.disks import mount_tmpfs, unmount
 from tests.support.waiting import wait_until
-from tests.system.tiering.conftest import BUCKET, in_both_modes
+from tests.system.tiering.conftest import BUCKET, on_both_colds, on_every_site
 
 pytestmark = pytest.mark.full
 
 MIB = 1 << 20
 
 
-@in_both_modes
+@on_every_site
 @pytest.mark.parametrize("total_mib", [192, pytest.param(1_024, marks=pytest.mark.nightly)])
 def test_a_hot_tier_of_64_mib_keeps_its_size_while_far_more_passes_through(site, total_mib):
     """T-05. Each node of a cluster has a copy of the hot tier, and takes a share of the requests."""
@@ -81,6 +81,7 @@ def test_many_readers_in_several_workers_cause_one_download(site):
     assert site.proxy.count("GET", "/blobs/") == 1
 
 
+@on_both_colds
 def test_a_large_blob_is_refilled_in_the_background_but_not_by_fsck(site):
     data = bytes(range(256)) * (REFILL_WAIT_MAX_BYTES // 256 + 1)
     site.start()

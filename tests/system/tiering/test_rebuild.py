@@ -15,7 +15,7 @@ from tests.support.comparer import assert_holds, snapshot
 from tests.support.servers import STORAGE_PREFIX, ServerDied
 from tests.support.waiting import let_pass, wait_until
 from tests.system.released.identities import dump_identities, fill_identities, outcomes
-from tests.system.tiering.conftest import BUCKET
+from tests.system.tiering.conftest import BUCKET, on_both_colds
 
 OBJECTS = {"inline": b"small", "blob": b"large" * 40_000, "empty": b""}
 
@@ -27,6 +27,7 @@ def fill(site):
 
 
 @pytest.mark.ci
+@on_both_colds
 def test_a_stopped_server_has_shipped_everything(site):
     site.gateway["BLEEPSTORE_SERVER_SHUTDOWN_TIMEOUT_S"] = "3600"
     site.start()
@@ -38,6 +39,7 @@ def test_a_stopped_server_has_shipped_everything(site):
 
 
 @pytest.mark.full
+@on_both_colds
 def test_two_rebuilds_give_the_state_at_the_high_water_mark_with_its_users(site):
     site.start(workers=2)
     site.settle()
@@ -73,6 +75,7 @@ def test_with_ack_cold_a_lost_machine_loses_nothing_on_any_service(site, cold):
 
 
 @pytest.mark.full
+@on_both_colds
 def test_an_earlier_state_can_be_read_beside_the_running_server(site):
     site.start()
     site.settle()
@@ -92,6 +95,7 @@ def test_an_earlier_state_can_be_read_beside_the_running_server(site):
 
 
 @pytest.mark.full
+@on_both_colds
 def test_with_auto_rebuild_an_empty_machine_never_starts_empty(site):
     site.start(auto_rebuild=True)
     fill(site)
@@ -128,6 +132,7 @@ def test_mistakes_of_a_rebuild_are_named(site):
 
 
 @pytest.mark.full
+@on_both_colds
 def test_a_flush_repairs_a_history_that_could_not_be_rebuilt(site):
     site.start()
     site.settle()
@@ -141,6 +146,7 @@ def test_a_flush_repairs_a_history_that_could_not_be_rebuilt(site):
 
 
 @pytest.mark.full
+@on_both_colds
 def test_a_blob_that_has_left_the_cold_tier_fails_a_rebuild_until_a_flush_uploads_it(site):
     site.start()
     fill(site)
@@ -155,6 +161,7 @@ def test_a_blob_that_has_left_the_cold_tier_fails_a_rebuild_until_a_flush_upload
 
 
 @pytest.mark.full
+@on_both_colds
 def test_a_detach_needs_every_blob_even_if_it_was_taken_for_lost(site):
     site.start()
     fill(site)
@@ -171,6 +178,7 @@ def test_a_detach_needs_every_blob_even_if_it_was_taken_for_lost(site):
 
 
 @pytest.mark.full
+@on_both_colds
 def test_a_detach_replaces_a_damaged_hot_copy_but_only_with_a_good_one(site):
     site.start()
     fill(site)
@@ -189,6 +197,7 @@ def test_a_detach_replaces_a_damaged_hot_copy_but_only_with_a_good_one(site):
 
 
 @pytest.mark.full
+@on_both_colds
 def test_a_restore_refuses_the_cold_tier_of_another_store(site, server):
     site.start()
     site.settle()
@@ -198,6 +207,7 @@ def test_a_restore_refuses_the_cold_tier_of_another_store(site, server):
 
 
 @pytest.mark.full
+@on_both_colds
 def test_the_cold_tier_replaces_a_lost_hot_disk(site):
     site.start(ack="cold", ack_timeout_s=3_600)
     fill(site)
@@ -210,6 +220,7 @@ def test_the_cold_tier_replaces_a_lost_hot_disk(site):
 
 
 @pytest.mark.full
+@on_both_colds
 def test_a_local_store_becomes_tiered_and_local_again(site):
     site.start(environ={})
     fill(site)

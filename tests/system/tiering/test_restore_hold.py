@@ -5,9 +5,11 @@ import shutil
 import pytest
 
 from tests.support import tiers
+from tests.system.tiering.conftest import on_both_colds
 
 
 @pytest.mark.full
+@on_both_colds
 def test_only_the_command_starts_the_hold_and_the_cold_tier_learns_of_its_end(site):
     def was_held(server):
         return "released" in tiers.command(server, "confirm-restore")

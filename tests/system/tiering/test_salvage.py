@@ -6,9 +6,11 @@ import pytest
 
 from tests.support import tiers
 from tests.system.server.salvage.sample import overwrite, pages_by_kind
+from tests.system.tiering.conftest import on_both_colds
 
 
 @pytest.mark.full
+@on_both_colds
 def test_a_salvaged_store_reads_its_evicted_blobs_and_writes_once_it_is_accepted_and_has_adopted_the_tier(site):
     site.start()
     site.put("key", data := bytes(100_000))

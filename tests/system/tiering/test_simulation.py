@@ -26,7 +26,7 @@ from bleepstore.tiering.shipper import Shipper
 from bleepstore.tiering.two_tiers import TwoTiers
 from tests.system.tiering.cluster_simulation import ClusterSimulation
 from tests.system.tiering.nodes import clock, rqlite  # noqa: F401 - fixtures
-from tests.system.tiering.simulation import Simulation
+from tests.system.tiering.simulation import Simulation, UnreliableDirectory
 
 SEEDS, STEPS, SEEDS_PER_TEST = 600, 80, 20
 NIGHTLY_FROM_SEED, CLUSTER_NIGHTLY_FROM_SEED = 80, 8
@@ -107,6 +107,14 @@ def test_the_invariants_hold_for_a_few_seeds(simulate):
 def test_the_invariants_hold(simulate, first):
     counts = simulate(range(first, first + SEEDS_PER_TEST))
     assert {"kills", "lose_machine", "look_back"} <= set(counts)
+
+
+@pytest.mark.full
+@pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning")
+def test_the_invariants_hold_on_a_directory(simulate):
+    """A simulated kill leaves files open, as the warnings would report."""
+    counts = simulate(range(10), lambda path, seed: Simulation(path, seed, service=UnreliableDirectory(path / "cold")))
+    assert {"kills", "spoiled", "lose_machine", "look_back"} <= set(counts)
 
 
 @pytest.mark.full

@@ -15,7 +15,7 @@ import yaml
 from hypothesis import given, strategies as st
 
 from bleepstore.config import Config, ConfigError, User, all_settings, load_config, load_with_sources
-from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Setting, Size, TextList
+from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Setting, Size, TextList, UnlimitedOr
 from bleepstore.config.paths.description import describe_locations
 from bleepstore.config.paths.files import absolute
 from bleepstore.config.paths.relative import FilePath
@@ -62,7 +62,7 @@ def value_at(config: Config, path: str) -> object:
 def other_value(setting: Setting, draw: st.DataObject) -> tuple[str, object]:
     """Draw a string for a setting, and return it with its parsed value."""
     kind = setting.kind
-    if isinstance(kind, AutoOr):
+    if isinstance(kind, AutoOr | UnlimitedOr):
         kind = kind.kind
     if isinstance(kind, FlagOr):
         return draw.draw(st.sampled_from([("true", True), ("false", False), (kind.word, kind.word)]))

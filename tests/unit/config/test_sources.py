@@ -15,7 +15,7 @@ import yaml
 
 from bleepstore.cli import settings as flags
 from bleepstore.config import Config, all_settings, load_config
-from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Setting, Size
+from bleepstore.config.kinds import AutoOr, Choice, Flag, FlagOr, Integer, Setting, Size, UnlimitedOr
 from bleepstore.config.paths.relative import FilePath
 from tests.support.cases import for_each
 from tests.support.commands import MASTER_KEY
@@ -47,6 +47,7 @@ EXAMPLES = {
     "storage.backends": json.dumps({"cold": {"backend": "memory"}}),
     "storage.erasure.disks": "HERE/disk1,HERE/disk2,HERE/disk3",
     "storage.origins": json.dumps({"nas": {"backend": "directory", "path": "HERE/nas"}}),
+    "storage.tiered.directory": "HERE/cold",
 }
 OPENID = ("auth.openid_config_url", "auth.openid_client_id")
 # The other settings without which a setting is rejected. Each has its example, unless a value follows.
@@ -103,7 +104,7 @@ def test_every_setting_is_reachable_by_file_variable_and_flag(path: str, files: 
 
 def example(setting: Setting) -> str:
     """Return a valid value that is not the default."""
-    kind = setting.kind.kind if isinstance(setting.kind, AutoOr) else setting.kind
+    kind = setting.kind.kind if isinstance(setting.kind, AutoOr | UnlimitedOr) else setting.kind
     if setting.path in EXAMPLES:
         return EXAMPLES[setting.path]
     if isinstance(kind, Flag | FlagOr):

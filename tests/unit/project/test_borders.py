@@ -19,7 +19,7 @@ PARTS = {
     "backups in S3": "backup.repositories.s3",
     "batch jobs": "jobs.batch s3.batch",
     "child processes": "util.child_python",
-    "clouds": "storage.aws storage.azure storage.gcp storage.remote",
+    "clouds": "storage.aws storage.azure storage.directory storage.gcp storage.remote",
     "clusters": "cluster config.checks.cluster managed_rqlite minio.distributed server.supervised"
     " storage.erasure.disks.remote",
     "console": "console",

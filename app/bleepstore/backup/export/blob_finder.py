@@ -34,7 +34,7 @@ class BlobFinder:
         if name not in self._holders:
             holders = [self._storage.holder(blob)]
             if name == MAIN and settings.backend == "tiered":
-                holders.append(registry.object_storage(settings.tiered.cold, self._config))
+                holders.append(registry.cold_storage(self._config))
             for each in holders:
                 if each.keeps_mark and each.threads is not DISK:  # otherwise each read would create a client
                     each.open()

@@ -17,7 +17,7 @@ from bleepstore.metadata.rqlite.store import RqliteStore
 from bleepstore.runtime.may_hang import in_parallel
 from bleepstore.storage.base import MAIN
 from bleepstore.tiering.log import CommitLog
-from bleepstore.tiering.raft import startup
+from bleepstore.tiering.raft import roll_call, startup
 from bleepstore.tiering.startup import mark_empty_hot_tier
 from bleepstore.tiering.status import shared_problems
 from bleepstore.tiering.tier import Tier
@@ -39,7 +39,11 @@ def prepare(config: Config, tier: Tier) -> None:
 
     def ask_all() -> list[str | None]:
         layout = managed_rqlite.load_layout(config.cluster.data_dir)
-        return list(in_parallel(ask, [node.address for node in layout.nodes] if layout else []).values())
+        nodes = layout.nodes if layout else ()
+        absent = roll_call.absent(tier, config.cluster.node_id, [node.id for node in nodes])
+        answers = zip(nodes, in_parallel(ask, [node.address for node in nodes]).values(), strict=True)
+        # A node whose directory is not this one's counts as a node without a cold tier.
+        return ["" if answer and node.id in absent else answer for node, answer in answers]
 
     startup.prepare(tier, config.storage.adopt, ask_all)
     metadata = tier.log.metadata

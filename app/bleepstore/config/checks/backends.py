@@ -73,7 +73,13 @@ def _check_tiered(config: Config) -> None:
         raise ConfigError(
             "storage.backend: tiered needs metadata.sqlite.synchronous: full, or a power cut could undo shipped commits"
         )
-    if tiered.lag_limit_bytes > tiered.hot.max_bytes:
+    if tiered.cold == "directory" and not tiered.directory:
+        raise ConfigError("storage.tiered.directory: is needed with storage.tiered.cold: directory")
+    if tiered.cold != "directory" and tiered.directory:
+        raise ConfigError(
+            f"storage.tiered.directory: needs storage.tiered.cold: directory, but the cold tier is {tiered.cold}"
+        )
+    if tiered.lag_limit_bytes > tiered.hot.limit_bytes:
         raise ConfigError(
             "storage.tiered.lag_max_bytes: must not exceed storage.tiered.hot.max_bytes, because the hot tier holds "
             "what waits"

@@ -106,6 +106,8 @@ def data_paths(config: Config) -> list[tuple[str, str]]:
     if config.is_cluster or config.storage.uses_pool:
         own.append(("cluster.data_dir", config.cluster.data_dir))
     own += [(f"backend {name}", path) for name, storage in storages_of(config).items() for path in _paths_of(storage)]
+    if config.storage.cold_directory:
+        own.append(("cold tier", config.storage.cold_directory))
     return own
 
 

@@ -62,7 +62,7 @@ def origins(config: Config, given: Mapping[str, str]) -> dict[str, str]:
     if config.manages_rqlite:
         settings["metadata"] = "cluster.peers" if config.is_cluster else "storage.erasure.disks"
     if storage.backend == "tiered":
-        settings["cold_tier"] = _STORAGE_SERVICES[storage.tiered.cold]
+        settings["cold_tier"] = _STORAGE_SERVICES.get(storage.tiered.cold, "storage.tiered.directory")
     if storage.uses_pool:
         settings["storage"] = "cluster.peers" if config.is_cluster else "storage.erasure.disks"
     elif storage.backend == "memory" and not storage.memory.persistence:
@@ -97,6 +97,8 @@ def _location(storage: Storage) -> str:
     match storage.backend:
         case "local" | "tiered":
             return os.path.abspath(storage.local.root_dir)
+        case "directory":
+            return os.path.normpath(storage.tiered.directory)
         case "erasure":
             return ", ".join(sorted(map(os.path.abspath, storage.erasure.disks)))
         case "sqlite":

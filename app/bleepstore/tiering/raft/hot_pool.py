@@ -80,7 +80,7 @@ class HotPool(HotTier):
         address = describe_locations(config)["storage"]
         settings = config.storage
         reserve_bytes = chosen(settings.reserve_bytes, None)
-        super().__init__(storage, address, config.cluster.data_dir, settings.tiered.hot.max_bytes, reserve_bytes)
+        super().__init__(storage, address, config.cluster.data_dir, settings.tiered.hot.limit_bytes, reserve_bytes)
         self.answering: set[str] = set()  # the ids of the disks that answered when the budget was last measured
         self._capacity_bytes = 0
         self._measured_s = -inf

@@ -64,7 +64,11 @@ class RaftLog(CommitLog):
         if agreed == DETACHED:
             return "The cluster was detached from its cold tier. Restart each node without storage.backend: tiered."
         if not (agreed and self.is_active):
-            return "Tiering begins when all nodes run with the same cold tier. See `bleepstore cluster status`."
+            directory = self._settings.directory
+            shared = f", and can all write to one shared directory at {directory}" if directory else ""
+            return (
+                f"Tiering begins when all nodes run with the same cold tier{shared}. See `bleepstore cluster status`."
+            )
         if agreed != self.cold_tier:
             return f"The cluster uses {agreed}, but this node has {self.cold_tier}. Give all nodes the same settings."
         return ""
@@ -87,7 +91,7 @@ class RaftLog(CommitLog):
             view = View(State(*state), hot_bytes, database_bytes, cold_tier)
             self._view = view
             remaining_bytes = min(
-                self._settings.hot.max_bytes - hot_bytes, view.state.lag_max_bytes - view.state.lag_bytes
+                self._settings.hot.limit_bytes - hot_bytes, view.state.lag_max_bytes - view.state.lag_bytes
             )
             self._allowance_bytes = remaining_bytes // REFRESH_SHARE
         return view
