@@ -1,11 +1,12 @@
 """Compare the tiered backend with the local one: PUT and hot GET, with a cold tier that answers 50 ms late.
 
     python -m loadtests.storage.tiered [--cluster] [--setup plain] [--rounds 3] [--duration 2] [--data-dir DIR]
+        [--cold-dir DIR] [--ack cold]
 
 With --cluster, a tiered and a plain cluster of three nodes are compared. The requests go to the node that leads Raft.
 The servers take turns, and a turn ends when everything is shipped. The cold tier is another BleepStore behind a proxy.
 It stands for a remote service, so it keeps its data in memory and runs at the lowest priority. The rate "until shipped"
-still includes its CPU time.
+still includes its CPU time. With --cold-dir, the cold tier is a directory instead, and the hot tier is unlimited.
 """
 
 from __future__ import annotations
@@ -57,10 +58,17 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--duration", type=float, default=2, metavar="SECONDS")
     parser.add_argument("--data-dir", type=Path, help="directory on the disk to measure")
+    parser.add_argument("--cold-dir", type=Path, help="directory on a second disk, to use instead of the service")
+    parser.add_argument("--ack", choices=("hot", "cold"), default="hot")
     options = parser.parse_args(arguments)
     end_in_order()
     with tempfile.TemporaryDirectory(dir=options.data_dir) as folder, ExitStack() as stack:
-        stages = _start(stack, Path(folder), options.setup, is_cluster=options.cluster)
+        if options.cold_dir:
+            cold = tiers.directory(Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.cold_dir))))
+            tiered = tiers.tiered(cold, ack=options.ack, hot_max_bytes="unlimited")
+        else:
+            tiered = tiers.tiered(_start_service(stack, Path(folder)), ack=options.ack)
+        stages = _start(stack, Path(folder), tiered, options.setup, is_cluster=options.cluster)
         print("| Requests a second | plain | tiered | Ratio | Until shipped |\n|---|---:|---:|---:|---:|")
         for operation, size in CASES:
             rounds = defaultdict(list)
@@ -75,15 +83,21 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return 0
 
 
-def _start(stack: ExitStack, folder: Path, setup: setups.Setup, *, is_cluster: bool) -> list[Stage]:
+def _start_service(stack: ExitStack, folder: Path) -> dict[str, str]:
     ours, theirs = multiprocessing.Pipe()
     service = multiprocessing.get_context("fork").Process(target=_serve, args=(folder, theirs))
     service.start()
     theirs.close()
     stack.callback(service.join)
     stack.callback(ours.send, None)
+    return dict(ours.recv())
+
+
+def _start(
+    stack: ExitStack, folder: Path, tiered: dict[str, str], setup: setups.Setup, *, is_cluster: bool
+) -> list[Stage]:
     stages = []
-    for name, environ in (("local", {}), ("tiered", tiers.tiered(ours.recv()))):
+    for name, environ in (("local", {}), ("tiered", tiered)):
         (folder / name).mkdir()
         if is_cluster:
             server = stack.enter_context(peers.bleepstore_nodes(folder / name, environ=environ, setup=setup))[0]
