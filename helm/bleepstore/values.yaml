@@ -71,7 +71,7 @@ metadata:
 # Where objects larger than storage.inline_max_bytes are stored. Smaller objects are stored in the metadata.
 storage:
   backend: local # local, sqlite or memory in embedded mode; aws, gcp or azure in gateway mode, or with tiered. In cluster mode, the default stands for erasure
-  tiered: false # in gateway or cluster mode: use the volumes as a hot tier in front of the service; its settings are config.storage.tiered. A cluster's hot tier defaults to 70% of persistence.size
+  tiered: false # use the volumes as a hot tier: in gateway or cluster mode in front of the service, or in embedded or cluster mode in front of config.storage.tiered.directory. Its settings are config.storage.tiered. A cluster's hot tier defaults to 70% of persistence.size
   aws:
     bucket: ""
     prefix: ""

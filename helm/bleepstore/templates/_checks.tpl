@@ -60,8 +60,12 @@
 {{- $backend := .Values.storage.backend -}}
 {{- $local := include "bleepstore.localStorages" . | fromJsonArray -}}
 {{- $remote := include "bleepstore.remoteStorages" . | fromJsonArray -}}
-{{- if or (eq $backend "tiered") (and .Values.storage.tiered (ne .Values.mode "cluster") (or (ne .Values.mode "gateway") (ne .Values.metadata.engine "sqlite"))) -}}
-{{- fail "storage.tiered: true selects the tiered backend. It needs mode: gateway with metadata.engine: sqlite, or mode: cluster. Set storage.backend to the cold tier's service" -}}
+{{- if include "bleepstore.coldDirectory" . -}}
+{{- include "bleepstore.checkColdDirectory" . -}}
+{{- else if dig "storage" "tiered" "directory" "" .Values.config -}}
+{{- fail "config.storage.tiered.directory: nothing would be copied there. Set storage.tiered: true" -}}
+{{- else if or (eq $backend "tiered") (and .Values.storage.tiered (ne .Values.mode "cluster") (or (ne .Values.mode "gateway") (ne .Values.metadata.engine "sqlite"))) -}}
+{{- fail "storage.tiered: true selects the tiered backend. It needs mode: gateway with metadata.engine: sqlite, or mode: cluster. Set storage.backend to the cold tier's service. For a directory instead, set config.storage.tiered.directory" -}}
 {{- end -}}
 {{- if and (ne .Values.mode "cluster") (has $backend (include "bleepstore.clusterStorages" . | fromJsonArray)) -}}
 {{- fail (printf "storage.backend: %s needs several volumes. To use it, set mode: cluster" $backend) -}}
@@ -88,6 +92,20 @@
 {{- fail (printf "persistence.accessModes: %s implies a network file system, on which SQLite can lose data. Use ReadWriteOnce or ReadWriteOncePod" .) -}}
 {{- end -}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "bleepstore.checkColdDirectory" -}}
+{{- $path := include "bleepstore.coldDirectory" . -}}
+{{- if or (eq .Values.mode "gateway") (not (has .Values.storage.backend (list "local" "erasure"))) (and (eq .Values.mode "embedded") (ne .Values.metadata.engine "sqlite")) -}}
+{{- fail "config.storage.tiered.directory: a directory as the cold tier needs mode: embedded or cluster, with the default storage.backend and metadata.engine" -}}
+{{- end -}}
+{{- $isMounted := false -}}
+{{- range .Values.extraVolumeMounts -}}
+{{- if and (not .readOnly) (eq (clean .mountPath) (clean $path)) }}{{ $isMounted = true }}{{ end -}}
+{{- end -}}
+{{- if not $isMounted -}}
+{{- fail (printf "config.storage.tiered.directory: no writable volume is mounted at %s. Add one to extraVolumes and extraVolumeMounts" $path) -}}
 {{- end -}}
 {{- end -}}
 

@@ -117,8 +117,8 @@ restarts no other node.
 
 {{- define "bleepstore.checkTieredCluster" -}}
 {{- $remote := include "bleepstore.remoteStorages" . | fromJsonArray -}}
-{{- if not (has .Values.storage.backend $remote) -}}
-{{- fail (printf "storage.tiered: set storage.backend to the cold tier's service (%s)" (join ", " $remote)) -}}
+{{- if not (or (has .Values.storage.backend $remote) (include "bleepstore.coldDirectory" .)) -}}
+{{- fail (printf "storage.tiered: set storage.backend to the cold tier's service (%s), or set config.storage.tiered.directory" (join ", " $remote)) -}}
 {{- end -}}
 {{- if ne (include "bleepstore.engine" .) "raft" -}}
 {{- fail (printf "storage.tiered: a tiered cluster keeps its log in Raft, so it cannot use metadata.engine: %s" .Values.metadata.engine) -}}

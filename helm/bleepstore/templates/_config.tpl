@@ -39,7 +39,9 @@
 {{- end -}}
 {{- end -}}
 {{- $storage := dict "backend" (include "bleepstore.backend" .) -}}
-{{- if or (eq .Values.mode "gateway") .Values.storage.tiered -}}
+{{- if include "bleepstore.coldDirectory" . -}}
+{{- $storage = dict "backend" "tiered" "tiered" (dict "cold" "directory") -}}
+{{- else if or (eq .Values.mode "gateway") .Values.storage.tiered -}}
 {{- $_ := set $storage .Values.storage.backend (include "bleepstore.remoteStorage" . | fromJson) -}}
 {{- if .Values.storage.tiered -}}
 {{- $storage = merge (dict "backend" "tiered" "tiered" (dict "cold" .Values.storage.backend)) $storage -}}

@@ -13,9 +13,14 @@
 {{- if and (eq .Values.mode "gateway") (or $ours (and $plugin.enabled $plugin.shared)) -}}true{{- end -}}
 {{- end -}}
 
+{{/* The path of the cold tier, if that is a directory. */}}
+{{- define "bleepstore.coldDirectory" -}}
+{{- if .Values.storage.tiered }}{{ dig "storage" "tiered" "directory" "" .Values.config }}{{ end -}}
+{{- end -}}
+
 {{/* "true" if the pods need a storage service or a database, whose addresses the chart does not know. */}}
 {{- define "bleepstore.usesServices" -}}
-{{- if or .Values.storage.tiered (and (ne .Values.mode "embedded") (not (include "bleepstore.runsRqlite" .))) -}}true{{- end -}}
+{{- if or (and .Values.storage.tiered (not (include "bleepstore.coldDirectory" .))) (and (ne .Values.mode "embedded") (not (include "bleepstore.runsRqlite" .))) -}}true{{- end -}}
 {{- end -}}
 
 {{/* "true" if the pod stores data on its own volume. */}}

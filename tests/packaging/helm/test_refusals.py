@@ -18,6 +18,7 @@ PLUGIN = {"metadata.engine": "example", "metadata.plugin.enabled": True, "metada
 AWS = {"mode": "gateway", "storage.backend": "aws", "storage.aws.bucket": "b"}
 CLUSTER = {"mode": "cluster", "replicas": 3}
 TIERED = AWS | CLUSTER | {"storage.tiered": True}
+COLD_DIRECTORY = {"storage.tiered": True, "config.storage.tiered.directory": "/cold"}
 SECRET = "a-long-random-text"
 POLICY = {"name": "photos", "statements": [{"actions": ["s3:GetObject"], "resources": ["*"]}]}
 
@@ -133,6 +134,9 @@ REASONED: list[tuple[dict[str, Any], str]] = [
     ({"console.hosts": ["a.b"]}, "console.enabled is false"),
     ({"console": {"enabled": True, "port": 9100}}, "console.port: 9100 is already used for S3"),
     ({"storage.tiered": True}, "It needs mode: gateway"),
+    ({"config.storage.tiered.directory": "/cold"}, "Set storage.tiered: true"),
+    (COLD_DIRECTORY, "no writable volume is mounted at /cold"),
+    (COLD_DIRECTORY | {"storage.backend": "memory"}, "needs mode: embedded or cluster"),
     ({"tls.clientCaSecret": "a"}, "client certificates need tls.enabled"),
     ({"tls": {"enabled": True, "existingSecret": "a", "clientCaSecret": "a"}}, "Set tls.clientCertSecret"),
     (

@@ -155,6 +155,19 @@ def test_a_tiered_gateway_keeps_bytes_on_its_volume_and_in_the_service(start_pod
     assert any(each["Key"].endswith(hot.name) for each in service.list_objects_v2(Bucket="cold-tier")["Contents"])
 
 
+def test_a_volume_serves_as_the_cold_tier(start_pod: Any, tmp_path: Path) -> None:
+    cold = tmp_path / "pod0" / "cold"
+    (cold / "log").mkdir(parents=True)  # as `tier init` does, because the sandbox's volumes are not mount points
+    volume = "extraVolumes[0].name=cold,extraVolumes[0].persistentVolumeClaim.claimName=nas"
+    mount = "extraVolumeMounts[0].name=cold,extraVolumeMounts[0].mountPath=/cold"
+    settings = "storage.tiered=true,config.storage.tiered.directory=/cold,config.storage.tiered.ack=cold"
+    pod = start_pod("default", f"--set={volume},{mount},{settings},config.storage.tiered.hot.max_bytes=unlimited")
+    s3 = boto_client(pod.endpoint, *keys_of(pod))
+    s3.create_bucket(Bucket="photos")
+    s3.put_object(Bucket="photos", Key="cat", Body=b"meow" * 50_000)
+    assert [each.read_bytes() for each in cold.glob("blobs/*/*")] == [b"meow" * 50_000]
+
+
 def test_plug_in_engine_is_used_and_the_pod_stores_no_database(start_pod: Any, moto: str) -> None:
     """The plug-in's engine persists nothing. The point is that the chart's values select a package's entry point."""
     variables = {
