@@ -41,6 +41,7 @@ tags:
   - {name: Events, description: "The change feed, its consumers, and their dead letters."}
   - {name: Replication}
   - {name: Rewind and fork, description: "The caller also needs the S3 permissions for each key. Poll GetBucketJob until `ended` is set, and check `state` and `obstacles`."}
+  - {name: Trash, description: "What a bucket has lost. Only root sees the trash of a deleted bucket."}
   - {name: Origins, description: "Buckets that serve existing data. After a request, poll GetBucketOrigin until `pending` is null, and check `refusal` and `state`."}
   - {name: Declared state, description: "Only the root user may call these, except to apply policies, users and keys."}
 
@@ -1033,7 +1034,7 @@ paths:
       operationId: RewindBucket
       tags: [Rewind and fork]
       summary: RewindBucket
-      description: Starts a job that gives each key the content that it had at an earlier time. No version is removed.
+      description: Starts a job that gives each key the content that it had at an earlier time. It needs versioning or a trash.
       x-iam-action: [admin:RewindBucket]
       requestBody:
         required: true
@@ -1119,7 +1120,7 @@ paths:
       tags: [Rewind and fork]
       summary: ListBucketJobs
       description: Returns the running jobs and the last 100 others. Only root sees those of other callers.
-      x-iam-action: [admin:RewindBucket, admin:ForkBucket]
+      x-iam-action: [admin:RewindBucket, admin:ForkBucket, admin:RestoreTrash]
       responses:
         '200':
           description: Found.
@@ -1136,7 +1137,7 @@ paths:
       tags: [Rewind and fork]
       summary: GetBucketJob
       description: Returns a job's progress or result.
-      x-iam-action: [admin:RewindBucket, admin:ForkBucket]
+      x-iam-action: [admin:RewindBucket, admin:ForkBucket, admin:RestoreTrash]
       responses:
         '200':
           description: Found.
@@ -1153,7 +1154,7 @@ paths:
       tags: [Rewind and fork]
       summary: CancelBucketJob
       description: Makes a job fail after its current batch. What it has written stays.
-      x-iam-action: [admin:RewindBucket, admin:ForkBucket]
+      x-iam-action: [admin:RewindBucket, admin:ForkBucket, admin:RestoreTrash]
       responses:
         '202':
           description: Requested.
@@ -1161,6 +1162,131 @@ paths:
             application/json: {schema: {$ref: '#/components/schemas/BucketJob'}}
         '400': {$ref: '#/components/responses/Error'}
         '404': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/trash:
+    get:
+      operationId: ListTrashes
+      tags: [Trash]
+      summary: ListTrashes
+      description: Lists the buckets whose trash is on or still exists.
+      x-iam-action: [admin:ListTrash, admin:SetTrash]
+      parameters:
+        - {$ref: '#/components/parameters/After'}
+        - {$ref: '#/components/parameters/Limit'}
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Trashes'}}
+        '400': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/buckets/{bucket}/trash:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    get:
+      operationId: GetTrash
+      tags: [Trash]
+      summary: GetTrash
+      description: Returns the settings and the size of a bucket's trash.
+      x-iam-action: [admin:ListTrash, admin:SetTrash]
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Trash'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+    put:
+      operationId: SetTrash
+      tags: [Trash]
+      summary: SetTrash
+      description: Turns a bucket's trash on or off, or changes its limits. A shorter time also needs `admin:EmptyTrash`.
+      x-iam-action: [admin:SetTrash]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/TrashChange'}}
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Trash'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/buckets/{bucket}/trash/entries:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    get:
+      operationId: ListTrashEntries
+      tags: [Trash]
+      summary: ListTrashEntries
+      description: Lists the entries by key, with the last removal first.
+      x-iam-action: [admin:ListTrash]
+      parameters:
+        - {$ref: '#/components/parameters/After'}
+        - {$ref: '#/components/parameters/Limit'}
+        - {name: prefix, in: query, description: Only the keys that begin with this prefix., schema: {type: string}}
+        - {name: since, in: query, description: 'Only the removals from this time on: ISO 8601 with a zone, or an age such as 2h.', schema: {type: string}}
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/TrashEntries'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/buckets/{bucket}/trash/restore:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    post:
+      operationId: RestoreFromTrash
+      tags: [Trash]
+      summary: RestoreFromTrash
+      description: Starts a job that brings lost objects back. Poll GetBucketJob until `ended` is set.
+      x-iam-action: [admin:RestoreTrash]
+      requestBody:
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/NewRestore'}}
+      responses:
+        '202':
+          description: Requested.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/BucketJob'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        '501': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/buckets/{bucket}/trash/empty:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    post:
+      operationId: EmptyTrash
+      tags: [Trash]
+      summary: EmptyTrash
+      description: Removes up to 5,000 entries for good. To continue, send the response's `next` as `after`, and its `before`.
+      x-iam-action: [admin:EmptyTrash]
+      requestBody:
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/TrashEmptying'}}
+      responses:
+        '200':
+          description: Done.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/EmptiedTrash'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
         default: {$ref: '#/components/responses/Error'}
 
   /admin/origins:
@@ -1788,7 +1914,7 @@ components:
     StorageStats:
       type: object
       additionalProperties: false
-      required: [buckets, objects, versions, size_bytes, uploads_open, upload_bytes, largest]
+      required: [buckets, objects, versions, size_bytes, uploads_open, upload_bytes, trash_bytes, largest]
       properties:
         buckets: {type: integer, minimum: 0}
         objects: {type: integer, minimum: 0, description: The number of current objects.}
@@ -1796,6 +1922,7 @@ components:
         size_bytes: {type: integer, minimum: 0, description: The total size of all versions.}
         uploads_open: {type: integer, minimum: 0}
         upload_bytes: {type: integer, minimum: 0, description: "The size of the parts of unfinished uploads, which is not in size_bytes."}
+        trash_bytes: {type: integer, minimum: 0, description: 'The size of all trashes, which the other fields leave out.'}
         largest: {type: array, items: {$ref: '#/components/schemas/BucketUsage'}}
 
     BucketUsage:
@@ -2270,6 +2397,8 @@ components:
         fork_state: {enum: [unfinished, frozen, writable]}
         origin: {type: string, description: The origin that the bucket needs. Other buckets lack these two fields.}
         origin_state: {enum: [read-only, writable, taken-over], description: 'With `writable`, changes go to the origin.'}
+        trash_keep: {type: [string, 'null'], description: 'How long the trash keeps entries, or null if it is off. A bucket without a trash lacks these two fields.'}
+        trash_bytes: {type: integer, minimum: 0, description: 'The size of the trash, which is not in size_bytes.'}
 
     Report:
       type: object
@@ -2439,7 +2568,7 @@ components:
     BucketJobOptions:
       type: object
       properties:
-        time: {type: [string, 'null'], description: 'ISO 8601 with a zone or, in a request, an age such as 1d12h. Null for a fork of the present.'}
+        time: {type: [string, 'null'], description: 'ISO 8601 with a zone or, in a request, an age such as 1d12h. Null for a fork of the present. For a restore, it is `since`.'}
         prefix: {type: string}
         dry_run: {type: boolean}
         accept_gaps: {type: boolean, description: Go on even if versions of that time may be missing.}
@@ -2452,7 +2581,7 @@ components:
       required: [time]
       properties:
         time: {type: string}
-        delete: {type: boolean, description: Give delete markers to the keys that were absent then.}
+        delete: {type: boolean, description: Also delete the keys that were absent then.}
 
     NewFork:
       allOf: [{$ref: '#/components/schemas/BucketJobOptions'}]
@@ -2468,11 +2597,14 @@ components:
       required: [id, kind, bucket, target, by, began, ended, state, cancelled, total, counts, examples, warnings, obstacles, error]
       properties:
         id: {type: string}
-        kind: {enum: [rewind, fork, discard]}
+        kind: {enum: [rewind, fork, discard, restore]}
         bucket: {type: string}
-        target: {type: [string, 'null']}
+        target: {type: [string, 'null'], description: 'The fork, or the other bucket that a restore fills.'}
         delete: {type: boolean}
         read_only: {type: boolean}
+        overwrite: {type: boolean}
+        earlier: {type: boolean}
+        creates_bucket: {type: boolean, description: Whether the job creates the bucket that it fills.}
         by: {type: string}
         began: {type: string, format: date-time, description: A rewind to this time undoes a rewind.}
         ended: {type: [string, 'null'], format: date-time}
@@ -2482,7 +2614,7 @@ components:
         counts:
           type: object
           description: Numbers of keys, and the size of the copies, of which only `inline_bytes` are really copied. They restart from 0 when writing begins.
-          propertyNames: {enum: [keys, unchanged, restored, undeleted, copied, deleted, kept, concurrent, denied, late_replicas, narrowed_acls, size_bytes, inline_bytes]}
+          propertyNames: {enum: [keys, unchanged, restored, undeleted, copied, deleted, kept, concurrent, denied, exists, was_deleted, in_history, earlier, late_replicas, narrowed_acls, size_bytes, inline_bytes]}
           additionalProperties: {type: integer, minimum: 0}
         examples:
           type: array
@@ -2502,6 +2634,96 @@ components:
       required: [jobs]
       properties:
         jobs: {type: array, items: {$ref: '#/components/schemas/BucketJob'}}
+
+    NewRestore:
+      type: object
+      additionalProperties: false
+      properties:
+        since: {type: string, description: 'Undo only the removals from this time on: ISO 8601 with a zone, or an age such as 2h.'}
+        prefix: {type: string}
+        into: {type: string, description: 'Another bucket to fill, which is created if necessary.'}
+        overwrite: {type: boolean, description: Also replace the keys that have another object by now.}
+        earlier: {type: boolean, description: Also take the entries of deleted buckets that had the same name. Only root may.}
+        dry_run: {type: boolean}
+        skip_denied: {type: boolean, description: Leave out the keys that the caller is denied.}
+
+    Trash:
+      type: object
+      additionalProperties: false
+      required: [bucket, bucket_exists, enabled, keep, max_bytes, keys, size_bytes, stored_in]
+      properties:
+        bucket: {type: string}
+        bucket_exists: {type: boolean}
+        enabled: {type: boolean}
+        keep: {type: [string, 'null'], description: 'How long entries are kept, such as 7d. This still holds after the trash has been turned off.'}
+        max_bytes: {type: [integer, 'null'], minimum: 0, description: 'While the trash is larger, the bucket refuses uploads.'}
+        keys: {type: integer, minimum: 0, description: The number of keys that have entries.}
+        size_bytes: {type: integer, minimum: 0}
+        stored_in: {type: [string, 'null'], description: The bucket that holds the entries. Null until it is needed.}
+
+    Trashes:
+      type: object
+      additionalProperties: false
+      required: [trashes, next]
+      properties:
+        trashes: {type: array, items: {$ref: '#/components/schemas/Trash'}}
+        next: {type: [string, 'null']}
+
+    TrashChange:
+      type: object
+      additionalProperties: false
+      description: An omitted field keeps its value.
+      properties:
+        keep: {type: string, description: 'A duration from 1h to 90d, or `off`.'}
+        max_bytes: {type: [integer, 'null'], minimum: 0, description: Null means the bucket's quota.}
+
+    TrashEntries:
+      type: object
+      additionalProperties: false
+      required: [entries, next]
+      properties:
+        entries: {type: array, items: {$ref: '#/components/schemas/TrashEntry'}}
+        next: {type: [string, 'null'], description: A page can be empty although more follow.}
+
+    TrashEntry:
+      type: object
+      additionalProperties: false
+      required: [key, size_bytes, removed, expires, cause, user, access_key, address, request_id, version_id, modified, was_current, delete_marker, earlier_bucket, id]
+      properties:
+        key: {type: string}
+        size_bytes: {type: integer, minimum: 0}
+        removed: {type: string, format: date-time}
+        expires: {type: string, format: date-time}
+        cause: {type: string, description: 'An S3 operation, or `lifecycle`, `replica`, `rewind`, `restore` or `command`.'}
+        user: {type: [string, 'null']}
+        access_key: {type: [string, 'null']}
+        address: {type: [string, 'null']}
+        request_id: {type: [string, 'null']}
+        version_id: {type: string, description: The id of the lost version.}
+        modified: {type: string, format: date-time, description: The time of the lost version.}
+        was_current: {type: boolean}
+        delete_marker: {type: boolean}
+        earlier_bucket: {type: boolean, description: Whether a deleted bucket lost it whose name has passed to this one.}
+        id: {type: string, description: The entry's version id in the bucket `stored_in`.}
+
+    TrashEmptying:
+      type: object
+      additionalProperties: false
+      properties:
+        prefix: {type: [string, 'null'], description: 'Without it, or if it is empty, all keys are included.'}
+        before: {type: [string, 'null'], description: 'Only the removals before this time: ISO 8601 with a zone, or an age such as 2h.'}
+        after: {type: [string, 'null'], description: The value of `next` from the previous response.}
+        dry_run: {type: boolean}
+
+    EmptiedTrash:
+      type: object
+      additionalProperties: false
+      required: [entries, size_bytes, before, next]
+      properties:
+        entries: {type: integer, minimum: 0, description: 'How many this request has removed or, in a dry run, would remove.'}
+        size_bytes: {type: integer, minimum: 0}
+        before: {type: [string, 'null'], format: date-time}
+        next: {type: [string, 'null'], description: 'It can be set although `entries` is 0.'}
 
     ThawedBucket:
       type: object

@@ -117,8 +117,8 @@ def test_every_operation_responds_as_documented(admin: Admin, administered: Runn
     of_cluster = {name: each for name, each in operations().items() if each.node["tags"] == ["Cluster"]}
     for each in of_cluster.values():  # tests/system/cluster/test_operation.py calls them on a node
         assert "not a node of a cluster" in ask(each.method, each.path).body["message"]
-    # See tests/system/server/queue, tests/api/origins/test_administration.py and tests/api/history/test_commands.py.
-    tags = (["Events"], ["Origins"], ["Rewind and fork"])
+    # See tests/system/server/queue, tests/api/origins/test_administration.py, and test_commands.py in history and trash.
+    tags = (["Events"], ["Origins"], ["Rewind and fork"], ["Trash"])
     elsewhere = {name for name, each in operations().items() if each.node["tags"] in tags}
     assert admin.answered == set(operations()) - set(of_cluster) - elsewhere
 

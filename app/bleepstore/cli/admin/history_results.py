@@ -110,11 +110,9 @@ def _after_rewind(job: Report, command: CommandLine) -> Iterator[str]:
 
 def _after_restore(job: Report, command: CommandLine) -> Iterator[str]:
     counts, target, is_done = job["counts"], job["target"] or job["bucket"], job["state"] == "done"
-    yield from (text for outcome, text in _REMEDIES.items() if counts[outcome])
-    if is_done and not counts["keys"]:
-        yield "The trash has no entries that match."
+    yield from (text for outcome, text in _REMEDIES.items() if counts[outcome] and not job["obstacles"])
     if job["total"] is None:
-        if job["creates_bucket"]:
+        if job["creates_bucket"] and not job["obstacles"]:
             yield f"The bucket {target} would be created."
         yield "Nothing was changed."
         return
