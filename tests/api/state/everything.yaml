@@ -24,6 +24,7 @@ buckets:
     versioning: true
     tags: {year: 2024, ключ: é}
     quota: {max_objects: 100}
+    trash: {keep: 7d, max_bytes: 1GiB}
     policy: download
     acl: [{Grantee: {Type: Group, URI: "http://acs.amazonaws.com/groups/global/AllUsers"}, Permission: READ}]
     public_access_block: {BlockPublicAcls: true, IgnorePublicAcls: false, BlockPublicPolicy: true, RestrictPublicBuckets: false}

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from itertools import count
 from typing import Any, Final
 
-from bleepstore.admin.state_file import origins
+from bleepstore.admin.state_file import origins, trash
 from bleepstore.admin.state_file.sections import Field, InvalidState, Omitted, Section, fixed_field, quota_field
 from bleepstore.admin.state_file.targets import REMOTE_TARGETS, has_stale_rules
 from bleepstore.admin.state_file.workspace import Pairs, Workspace
@@ -21,10 +22,10 @@ from bleepstore.core import iterate
 from bleepstore.core.buckets import crud, policy, public_access, quotas
 from bleepstore.core.encryption.selection import configuration as own_encryption
 from bleepstore.core.identities import bindings
-from bleepstore.domain.config.names import RECOVERED
+from bleepstore.domain.config.names import RECOVERED, TRASH_OF
 from bleepstore.domain.errors import InvalidBucketState, NoSuchBucket
 from bleepstore.domain.principals import ROOT
-from bleepstore.domain.types import Bucket
+from bleepstore.domain.types import Bucket, BucketQuery
 from bleepstore.runtime import offload_scan, paced
 from bleepstore.s3.internal_client import Refused
 
@@ -49,12 +50,20 @@ def destinations(space: Workspace, declared: list[Entry]) -> set[str]:
 
 
 def _find(space: Workspace, name: str) -> Bucket | None:
+    """A trash counts as absent, so an entry with its name fails at its creation, before any of its settings."""
     with suppress(NoSuchBucket):
-        return space.store.metadata.bucket(name)
+        if TRASH_OF not in (found := space.store.metadata.bucket(name)).documents:
+            return found
     return None
 
 
+def _names(space: Workspace) -> Iterator[str]:
+    pages = partial(crud.list_buckets, space.store)
+    return (each.name for each in iterate.entries(pages, BucketQuery(None, limit=iterate.PAGE_ROWS)))
+
+
 def _create(space: Workspace, name: str, entry: Entry) -> None:
+    crud.check_new_name(space.store, name)
     owners = {ROOT: space.identities.root} | {key: each.principal for key, each in space.identities.fixed.items()}
     if (owner := owners.get(entry.get("owner", ROOT))) is None:
         raise InvalidState(f"the owner {entry['owner']} is not a user of the server's configuration")
@@ -195,7 +204,7 @@ def _has_stale_policy(space: Workspace, name: str) -> bool:
 
 BUCKETS: Final = Section(
     noun="bucket",
-    names=lambda space: iterate.bucket_names(space.store.metadata),
+    names=_names,
     find=_find,
     create=_create,
     delete=lambda space, name: space.s3("DELETE", name),
@@ -211,6 +220,7 @@ BUCKETS: Final = Section(
         _BLOCK: Field(partial(_read, _BLOCK), partial(_write, _BLOCK), prepare=_prepare_block),
         "replication": Field(partial(_read, "replication"), partial(_write, "replication"), is_stale=has_stale_rules),
         "quota": quota_field(quotas.bucket_quota, quotas.set_bucket_quota),
+        "trash": trash.TRASH,
         "remote_targets": REMOTE_TARGETS,
     },
 )

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from enum import IntEnum, auto
 from typing import Any, Final, NamedTuple
 
+from bleepstore.admin.state_file import trash
 from bleepstore.admin.state_file.catalogue import SECTIONS
 from bleepstore.admin.state_file.sections import WHOLE
 from bleepstore.admin.state_file.steps import CREATE, REMOVE, Step
@@ -18,7 +19,7 @@ from bleepstore.runtime import Yielder
 
 
 class Phase(IntEnum):
-    PROTECT = auto()  # new entries, versioning, locks, encryption, and the flags that override public access
+    PROTECT = auto()  # new entries, versioning, locks, encryption, trashes, and the flags that override public access
     RESTRICT = auto()  # takes access away, and gives none
     CONFIGURE = auto()
     ADD_DENY = auto()  # this and the next two both give and take access
@@ -88,6 +89,8 @@ class Order:
             return Phase.RESTRICT  # a key that its manager has withdrawn
         if action == "versioning":
             return Phase.PROTECT if step.value in (True, "Enabled") else Phase.RELEASE
+        if action == "trash":
+            return Phase.RELEASE if trash.weakens(self._space, step.name, step.entry[action]) else Phase.PROTECT
         if action == "object_lock":
             return _lock_phase(self._stored(section, step.name, action), step.value)
         if (section, action) == ("users", "enabled"):

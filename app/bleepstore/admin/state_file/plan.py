@@ -198,7 +198,7 @@ def _changes(copy: Workspace, effect: _Effect) -> Iterator[Change]:
             text += "; the same names mean other users or roles now"
         elif before == after:
             text += "; the same rules have another destination now"
-        elif after and step.action in (WHOLE, "object_lock", "quota") and (lost := _lost(before, after)):
+        elif after and step.action in (WHOLE, "object_lock", "quota", "trash") and (lost := _lost(before, after)):
             text += f"; does not have {lost} any more"
         shown = [each and public(each) for each in (before, after)]
         yield Change(*about, text, *(each if step.action == WHOLE else {step.action: each} for each in shown))
