@@ -13,6 +13,7 @@ import re
 import time
 from collections.abc import Sequence
 
+from bleepstore.domain.config.names import TRASH_SUFFIX
 from bleepstore.domain.errors import InvalidArgument, InvalidBucketName, InvalidURI, KeyTooLongError
 from bleepstore.domain.types import NULL_VERSION
 
@@ -47,9 +48,16 @@ ERROR_HEADER = "x-bleepstore-error"
 
 def check_bucket_name(name: str) -> None:
     """Validate the name of a new bucket. Operations on existing buckets skip this check. Raises: InvalidBucketName."""
-    rule = broken_bucket_rule(name)
+    rule = broken_new_bucket_rule(name)
     if rule is not None:
         raise InvalidBucketName(f"{InvalidBucketName.default} A bucket's name {rule}.", BucketName=name)
+
+
+def broken_new_bucket_rule(name: str) -> str | None:
+    """Do what `broken_bucket_rule` does, but for a bucket that this server is to create."""
+    if name.endswith(TRASH_SUFFIX):
+        return f"does not end with {TRASH_SUFFIX}, which is reserved for the trash"
+    return broken_bucket_rule(name)
 
 
 def broken_bucket_rule(name: str) -> str | None:

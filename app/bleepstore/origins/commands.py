@@ -10,7 +10,7 @@ from bleepstore.core import tasks
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket
 from bleepstore.core.hooks import NodeUpgrades
 from bleepstore.core.store import Store
-from bleepstore.domain.config.names import ORIGIN, ORIGIN_WRITES, READ_ONLY
+from bleepstore.domain.config.names import ORIGIN, ORIGIN_WRITES, READ_ONLY, TRASH
 from bleepstore.domain.config.origins import SCAN_EVERY_MAX_S, Attachment, Copy, State, Writes, attachment_of, writes_of
 from bleepstore.domain.errors import (
     BucketAlreadyExists,
@@ -21,6 +21,7 @@ from bleepstore.domain.errors import (
     NoSuchBucket,
 )
 from bleepstore.domain.names import new_op_id
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import attempts_at
@@ -57,6 +58,11 @@ def attach(
         except NoSuchBucket:
             create_attached(store, spec, Attachment(origin, "", copy=copy, scan_every_s=scan_every_s))
             continue
+        rules_of(bucket).require_configurable()
+        if TRASH in bucket.documents:
+            raise InvalidBucketState(
+                f"The bucket {spec.name} already exists, and has a trash. An origin needs a new bucket, without a trash."
+            )
         known = attachment_of(bucket)
         if known is None or known.origin != origin:
             detail = f" with the origin {known.origin}" if known else ""

@@ -28,7 +28,7 @@ from bleepstore.domain.errors import (
     S3Error,
     TooManyBuckets,
 )
-from bleepstore.domain.names import broken_bucket_rule, new_op_id
+from bleepstore.domain.names import broken_new_bucket_rule, new_op_id
 from bleepstore.domain.types import Bucket, ListQuery, NewBucket
 from bleepstore.metadata.base import OutcomeUnknown, attempts_at
 from bleepstore.origins import commands, marks, status
@@ -243,7 +243,7 @@ class Gateway:
 
 
 def why_no_bucket(entry: Entry, buckets: int) -> str:
-    if rule := broken_bucket_rule(entry.key):
+    if rule := broken_new_bucket_rule(entry.key):
         return f"a bucket's name {rule}"
     return entry.obstacle or (f"a gateway can have {ORIGINS_MAX:,} buckets" if buckets >= ORIGINS_MAX else "")
 

@@ -19,6 +19,7 @@ from bleepstore.domain.config import replication
 from bleepstore.domain.config.replication import DESTINATIONS_MAX, MINIO_ARN, S3_ARN, TARGETS_DOCUMENT, Rule
 from bleepstore.domain.errors import ConditionalRequestConflict, InvalidRequest, S3Error
 from bleepstore.domain.names import broken_bucket_rule, new_op_id, shown
+from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket
 from bleepstore.keys.sealing import WrongKey
 from bleepstore.metadata import properties
@@ -113,6 +114,7 @@ def register(store: Store, name: str, target: Target, secret_key: str, *, probes
     Raises: NoSuchBucket, InvalidRequest.
     """
     bucket = store.metadata.bucket(name)
+    rules_of(bucket).require_configurable()
     target = _valid(target, secret_key)
     target = _probed(store, bucket, target, secret_key) if probes else target._replace(keeps_ids=True)
     target = target._replace(sealed=store.identities().key.seal(secret_key, _purpose(target)))

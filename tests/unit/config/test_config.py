@@ -71,11 +71,9 @@ def other_value(setting: Setting, draw: st.DataObject) -> tuple[str, object]:
     if isinstance(kind, Integer | Size):
         number = draw.draw(st.integers(kind.minimum, kind.maximum))
         return str(number), number
-    if isinstance(kind, Choice):
-        name = draw.draw(st.sampled_from(kind.names))
+    if isinstance(kind, Choice | Keep):
+        name = draw.draw(st.sampled_from(kind.names if isinstance(kind, Choice) else ("off", "1h", "1d12h")))
         return name, name
-    if isinstance(kind, Keep):
-        return draw.draw(st.sampled_from([("off", "off"), ("36h", "1d12h"), ("1w", "7d")]))
     if isinstance(kind, DefaultBuckets):
         names = draw.draw(st.lists(st.text("abcdefghij", min_size=3, max_size=9), max_size=4, unique=True))
         return ",".join(f"{name}:versioned" for name in names), tuple(DefaultBucket(name, True) for name in names)

@@ -6,7 +6,7 @@ Example: "photos,logs:versioned,site:download".
 from __future__ import annotations
 
 from bleepstore.config.kinds import TextList, shown
-from bleepstore.domain.names import broken_bucket_rule
+from bleepstore.domain.names import broken_new_bucket_rule
 from bleepstore.util.frozen import frozen_dataclass
 
 DEFAULT_BUCKETS_MAX = 1_000
@@ -54,7 +54,7 @@ class DefaultBuckets:
 def _bucket(text: str) -> DefaultBucket:
     name, *options = text.split(":")
     options = [_SYNONYMS.get(option, option) for option in options]
-    rule = broken_bucket_rule(name)
+    rule = broken_new_bucket_rule(name)
     if rule is not None:
         raise ValueError(f"expected names that S3 allows for buckets{shown(name)}; a name {rule}")
     for option in options:

@@ -13,7 +13,7 @@ from bleepstore.config.kinds import Choice, Flag, Kind, Text, TextList, fill, sh
 from bleepstore.config.paths.relative import FilePath
 from bleepstore.config.sections.storage import Aws, Azure, Gcp
 from bleepstore.config.values.named_entries import check_sections, named_entries, values_of
-from bleepstore.domain.names import broken_bucket_rule
+from bleepstore.domain.names import broken_new_bucket_rule
 from bleepstore.util.frozen import frozen_dataclass
 
 SETTING: Final = "storage.origins"
@@ -131,7 +131,7 @@ def _origin(name: str, entry: object) -> Origin:
 
 
 def _bucket_name(text: str) -> str | None:
-    rule = broken_bucket_rule(text) if text else None
+    rule = broken_new_bucket_rule(text) if text else None
     return rule and f"expected a name that S3 allows for buckets{shown(text)}; a name {rule}"
 
 

@@ -41,7 +41,6 @@ from bleepstore.domain.errors import (
     IllegalLocationConstraintException,
     InvalidArgument,
     InvalidBucketAclWithObjectOwnership,
-    InvalidBucketName,
     InvalidBucketState,
     InvalidLocationConstraint,
     MalformedACLError,
@@ -161,15 +160,11 @@ def create_bucket(store: Store, spec: BucketSpec, more: Mapping[str, str] | None
 
 def check_new_name(store: Store, name: str) -> None:
     """Raise InvalidBucketName unless a new bucket may have this name, or an ordinary bucket already has it."""
-    check_bucket_name(name)
     if name.endswith(TRASH_SUFFIX):
         with suppress(NoSuchBucket):
             if TRASH_OF not in store.metadata.bucket(name).documents:
                 return
-        raise InvalidBucketName(
-            f"{InvalidBucketName.default} Names that end with {TRASH_SUFFIX} are reserved for the trash.",
-            BucketName=name,
-        )
+    check_bucket_name(name)
 
 
 def _default_trash(store: Store, name: str, documents: Mapping[str, str]) -> dict[str, str]:

@@ -37,8 +37,10 @@ def set_bucket_quota(store: Store, bucket: str, max_bytes: int | None, max_objec
     """
     limits = _limits(max_bytes, max_objects)
     bucket_quota(store, bucket)  # raises if the engine has no quotas, so that no unenforced limit is stored
+    rules = rules_of(store.metadata.bucket(bucket))
+    rules.require_configurable()
     if limits != NO_LIMITS:
-        rules_of(store.metadata.bucket(bucket)).require_quota_allowed()
+        rules.require_quota_allowed()
     text = None if limits == NO_LIMITS else quotas.dump(limits)
     store.metadata.put_document(bucket, quotas.DOCUMENT, text, new_op_id())
 

@@ -37,13 +37,14 @@ def test_an_idle_lock_a_wrong_checksum_and_an_empty_tag_value_do_not_stop_the_st
 @pytest.mark.parametrize("kinds", ["", "object-tags", "bucket-names"])
 def test_reserved_tags_and_bucket_names_are_left_out_only_on_request(tmp_path, kinds):
     with Minio(tmp_path / "volume").running() as minio:
-        for name in ("plain", "data-s3alias"):
+        for name in ("plain", "data-s3alias", "old--trash"):
             minio.client().create_bucket(Bucket=name)
             minio.client().put_object(Bucket=name, Key="k", Body=b"x", Tagging="aws%3Aown=1&kept=2")
     ours = OnVolume(minio.data_dir, environ={SKIP: kinds})
     said = ours.refusal()
     assert ("plain/k: its tag aws:own" in said) == ("minio_skip=object-tags" in said) == (kinds != "object-tags")
     assert ("bucket data-s3alias" in said) == ("minio_skip=bucket-names" in said) == (kinds != "bucket-names")
+    assert ("bucket old--trash" in said) == ("reserved for the trash" in said) == (kinds != "bucket-names")
     ours.environ[SKIP] = "object-tags,bucket-names"
     with ours.running():
         assert [each["Name"] for each in ours.client().list_buckets()["Buckets"]] == ["plain"]
