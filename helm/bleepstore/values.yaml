@@ -36,7 +36,8 @@ encryption:
   keysKey: master-keys # the entry in that Secret that holds the master keys
 
 # Buckets to create at startup if they do not exist: {name: photos, policy: none, versioning: true}. Buckets are never
-# removed. If you change a bucket's policy here, the public access that it had from this list ends.
+# removed. If you change a bucket's policy here, the public access that it had from this list ends. `trash: 7d`
+# keeps what a bucket loses (docs/tasks/trash.md), and is applied like `state`. `config.trash.keep` does so for all new buckets.
 buckets: []
 # Additional users: {accessKey: ann, secretKey: …}, or {accessKey: ann, existingSecret: …, existingSecretKey: …}. A user
 # with a policy may do what the policy allows. A user without one owns only the buckets that they create. Removing an

@@ -8,7 +8,9 @@
 {{- end -}}
 
 {{- define "bleepstore.hasState" -}}
-{{- if or .Values.state (include "bleepstore.hasIdentities" .) -}}true{{- end -}}
+{{- $found := or .Values.state (include "bleepstore.hasIdentities" .) -}}
+{{- range .Values.buckets -}}{{- if hasKey . "trash" -}}{{- $found = true -}}{{- end -}}{{- end -}}
+{{- if $found -}}true{{- end -}}
 {{- end -}}
 
 {{/* JSON: the names of the environment variables that `state` uses. */}}
@@ -148,6 +150,15 @@ true
 {{- $state := deepCopy (default (dict) .Values.state) -}}
 {{- range $section, $entries := dict "policies" $policies "users" $users "keys" $keys -}}
 {{- $_ := set $state $section (concat $entries (default (list) (get $state $section))) -}}
+{{- end -}}
+{{- range $bucket := .Values.buckets -}}
+{{- if hasKey $bucket "trash" -}}
+{{- $entry := dict -}}
+{{- range $state.buckets -}}{{- if eq (toString .name) $bucket.name -}}{{- $entry = . -}}{{- end -}}{{- end -}}
+{{- if hasKey $entry "trash" }}{{ fail (printf "buckets: the trash of %s is also set in state.buckets. Set it in one place" $bucket.name) }}{{ end -}}
+{{- if not $entry -}}{{- $_ := set $state "buckets" (append (default (list) $state.buckets) (set $entry "name" $bucket.name)) -}}{{- end -}}
+{{- $_ := set $entry "trash" $bucket.trash -}}
+{{- end -}}
 {{- end -}}
 {{- if not (include "bleepstore.hasOldImage" .) -}}
 {{- /* A release that gets another's store, as by a restore, gets its keys too. Only gateways can serve one store together. */ -}}

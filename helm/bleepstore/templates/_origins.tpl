@@ -84,7 +84,11 @@
 {{- fail (printf "origins.%s: networkPolicy prevents the server from reaching this origin. Allow its address and DNS in networkPolicy.egress" $name) -}}
 {{- end -}}
 {{- range $.Values.buckets -}}
-{{- if and (or (eq (toString .name) (default "" $entry.attach_as)) (and $entry.gateway $entry.writable)) (or .versioning .objectlocking) -}}
+{{- $follows := or (eq (toString .name) (default "" $entry.attach_as)) (and $entry.gateway $entry.writable) -}}
+{{- if and $follows .trash (ne .trash "off") -}}
+{{- fail (printf "buckets: %s follows the origin %s, so it cannot have a trash" .name $name) -}}
+{{- end -}}
+{{- if and $follows (or .versioning .objectlocking) -}}
 {{- fail (printf "buckets: %s follows the origin %s, so it cannot be versioned or locked from the start" .name $name) -}}
 {{- end -}}
 {{- end -}}

@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.packaging.helm.charts import MAJORS, rendered, with_values
+from bleepstore.config.state_file.schema import conformed
+from tests.packaging.helm.charts import MAJORS, Refused, rendered, with_values
 from tests.packaging.helm.conftest import SECRETS
 from tests.packaging.helm.jobs import TIMEOUT_S, WITHOUT_JOB, apply
 from tests.support.servers import boto_client
@@ -55,6 +56,22 @@ def test_users_are_created_and_limited_by_their_policies(
     ):
         with pytest.raises(ClientError, match="AccessDenied"):
             refused()
+
+
+@pytest.mark.parametrize("major", MAJORS)
+def test_a_buckets_trash_joins_its_entry_in_the_state(major: int) -> None:
+    def declared(values: dict[str, Any]) -> Any:
+        (text,) = with_values(major, values).one("ConfigMap", "s3-bleepstore-identities")["data"].values()
+        return conformed(json.loads(text))["buckets"]
+
+    buckets = [{"name": "photos", "trash": "7d"}, {"name": "films", "trash": False}, {"name": "plain"}]
+    assert declared({"buckets": buckets}) == buckets[:2]
+    state = [{"name": "films", "versioning": True}]
+    assert declared({"buckets": buckets, "state.buckets": state}) == [state[0] | buckets[1], buckets[0]]
+    with pytest.raises(Refused, match="one place"):
+        declared({"buckets": buckets, "state.buckets": buckets})
+    for keep in ("7d", False):  # YAML reads off as false
+        assert with_values(major, {"config.trash.keep": keep}).config["trash"] == {"keep": keep}
 
 
 def test_a_policy_that_does_not_exist_fails_the_job_with_the_reason(

@@ -84,6 +84,7 @@ def test_several_pods_can_write_to_a_service_but_not_to_a_volume(values):
         ({"a": GATEWAY | {"attachAs": "abc"}}, {}, "cannot be combined"),
         ({"a": AWS | {"writable": True, "anonymous": True}}, {}, "cannot be writable"),
         ({"a": GATEWAY}, {"buckets": [{"name": "abc", "objectlocking": True}]}, "versioned or locked"),
+        ({"a": GATEWAY}, {"buckets": [{"name": "abc", "trash": "7d"}]}, "cannot have a trash"),
         ({"a": GATEWAY}, {"config": {"encryption": {"by_default": True}}}, "never encrypted"),
     ],
 )
