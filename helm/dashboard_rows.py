@@ -152,6 +152,7 @@ USERS = Row(
         _largest("Largest buckets", "bucket_bytes", "The size of all versions, without incomplete uploads."),
         _largest("Noncurrent versions by bucket", "bucket_noncurrent_bytes", "This size is part of the bucket's size."),
         _largest("Incomplete uploads by bucket", "bucket_upload_bytes", "This size is not part of the bucket's size."),
+        _largest("Trash by bucket", "trash_bytes", "This size is not part of the bucket's size."),
     ),
 )  # fmt: skip
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import flask
 
@@ -16,13 +16,22 @@ from bleepstore.admin.fields import Fields
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import crud as buckets, quotas
 from bleepstore.core.buckets.noncurrent import NoncurrentSizes
+from bleepstore.core.buckets.usage import read_usage
 from bleepstore.core.mode import Effect
-from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.config.names import READ_ONLY, TRASH
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.quotas import Quota
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, BucketQuery, BucketUsage
+from bleepstore.util.lazy_import import LazyModule
+
+if TYPE_CHECKING:
+    from bleepstore.core.trash import settings as trash
+    from bleepstore.domain import trash as records
+else:
+    records = LazyModule("bleepstore.domain.trash")
+    trash = LazyModule("bleepstore.core.trash.settings")
 
 bp = flask.Blueprint("buckets", __name__)
 
@@ -34,9 +43,11 @@ _PAGE = 1_000
 def list_buckets() -> dict[str, Any]:
     query = call().query(*PAGED, "prefix")
     paging = Paging.of(query)
-    usage = _usage()
+    usage, trash_bytes = _usage()
     page = paging.page(
-        "buckets", _all(query.text("prefix") or "", paging.after), lambda bucket: _described(bucket, usage)
+        "buckets",
+        _all(query.text("prefix") or "", paging.after),
+        lambda bucket: _described(bucket, usage) | _with_trash(bucket, trash_bytes),
     )
     _add_noncurrent_bytes(page["buckets"], usage)
     return page
@@ -45,8 +56,10 @@ def list_buckets() -> dict[str, Any]:
 @bp.get("/buckets/<bucket>")
 @allowed(Effect.READ, "admin:DataUsageInfo", "admin:GetBucketQuota")
 def get_bucket(bucket: str) -> dict[str, Any]:
-    found, usage = lookup.bucket(call().store, bucket), _usage()
-    described = _described(found, usage)
+    found = lookup.bucket(call().store, bucket)
+    rules_of(found).require_configurable()  # a trash's size is shown with its bucket
+    usage, trash_bytes = _usage()
+    described = _described(found, usage) | _with_trash(found, trash_bytes)
     _add_noncurrent_bytes([described], usage)
     return described
 
@@ -100,9 +113,10 @@ def _all(prefix: str, after: str) -> Iterator[Bucket]:
             yield lookup.bucket(store, listed.name)  # a listing lacks the document that marks a fork
 
 
-def _usage() -> dict[str, BucketUsage]:
-    usage = runtime.offload_scan(call().store.metadata.usage, sys.maxsize)
-    return {each.bucket: each for each in usage.largest}
+def _usage() -> tuple[dict[str, BucketUsage], Mapping[str, int]]:
+    """Return the usage and the size of the trash, each by bucket."""
+    usage = runtime.offload_scan(read_usage, call().store.metadata, sys.maxsize)
+    return {each.bucket: each for each in usage.largest}, usage.trash_bytes
 
 
 def _described(bucket: Bucket, usage: dict[str, BucketUsage]) -> dict[str, Any]:
@@ -136,6 +150,13 @@ def _add_noncurrent_bytes(described: list[dict[str, Any]], usage: dict[str, Buck
     sizes = runtime.offload_scan(store.features[NoncurrentSizes].of, store.metadata, usages)
     for each in versioned:
         each["noncurrent_bytes"] = sizes[each["name"]]
+
+
+def _with_trash(bucket: Bucket, trash_bytes: Mapping[str, int]) -> dict[str, Any]:
+    if TRASH not in bucket.documents:
+        return {"trash_keep": None, "trash_bytes": trash_bytes[bucket.name]} if bucket.name in trash_bytes else {}
+    keep_s = trash.Pair(bucket.name, bucket, trash.find_trash(call().store.metadata, bucket.name)).keep_s
+    return {"trash_keep": keep_s and records.keep_text(keep_s), "trash_bytes": trash_bytes.get(bucket.name, 0)}
 
 
 def _as_attached(bucket: Bucket) -> dict[str, str]:

@@ -22,6 +22,7 @@ from bleepstore.cluster.status.reader import StatusReader
 from bleepstore.config.display import shown
 from bleepstore.config.kinds import chosen
 from bleepstore.config.paths.description import describe_locations
+from bleepstore.core.buckets.usage import read_usage
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.integrity import damage
 from bleepstore.core.mode import Effect
@@ -120,7 +121,7 @@ def get_storage_stats() -> dict[str, Any]:
     text = call().query("largest").text("largest") or "100"
     if not (text.isascii() and text.isdigit()) or len(text) > 9 or int(text) > _LARGEST_MAX:
         raise ValidationError(f"largest has to be a number from 0 to {_LARGEST_MAX}.")
-    usage = runtime.offload_scan(call().store.metadata.usage, int(text))
+    usage = runtime.offload_scan(read_usage, call().store.metadata, int(text))
     return {
         "buckets": usage.buckets,
         "objects": usage.objects,
@@ -128,6 +129,7 @@ def get_storage_stats() -> dict[str, Any]:
         "size_bytes": usage.size_bytes,
         "uploads_open": usage.uploads_open,
         "upload_bytes": usage.upload_bytes,
+        "trash_bytes": sum(usage.trash_bytes.values()),
         "largest": [
             {
                 "name": each.bucket,

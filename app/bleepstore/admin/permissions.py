@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final, NoReturn
 
-from bleepstore.auth.authz import admin_actions, reasons
+from bleepstore.auth.authz import reasons
 from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.core.identities.condition_keys import POLICY_KEY, arn_of_policy, keys_of
 from bleepstore.core.identities.directory import Identities
@@ -54,14 +54,7 @@ class Permissions:
         return not self.request.enforces_access or (caller.is_root and caller.member is None)
 
     def may(self, action: str) -> bool:
-        """Return whether the caller may perform an admin action, such as "admin:CreateUser".
-
-        Apart from the root user, users who are defined in the server's configuration cannot perform admin actions.
-        """
-        identity = self.request.principal.member
-        if self.is_root or not isinstance(identity, IamIdentity):
-            return self.is_root
-        return identity.account.is_root and admin_actions.allow(identity.own_policies, action, partial(self._value, {}))
+        return policy_context.may_administer(self.request, action)
 
     def require(self, *actions: str) -> None:
         """Check that the caller may perform at least one of these admin actions."""

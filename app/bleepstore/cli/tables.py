@@ -14,6 +14,7 @@ _TITLES: Final = {
     "noncurrent_versions": "old versions",
     "noncurrent_bytes": "old size",
     "upload_bytes": "upload size",
+    "trash_bytes": "trash size",
 }
 
 

@@ -9,6 +9,7 @@ from bleepstore import runtime
 from bleepstore.core import tasks
 from bleepstore.core.access_logs.spool import Spool
 from bleepstore.core.buckets.noncurrent import NoncurrentSizes
+from bleepstore.core.buckets.usage import read_usage, trash_limits
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.feature import Feature, Gauges, Worker
 from bleepstore.core.gc.garbage import backlog
@@ -22,6 +23,7 @@ from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.types import Usage
+from bleepstore.metadata.base import MetadataStore
 from bleepstore.observe.metrics import store_collector as scraped
 from bleepstore.observe.metrics.process_collector import process_metrics
 from bleepstore.observe.singleflight import CachedReading
@@ -33,10 +35,10 @@ if TYPE_CHECKING:
 class Housekeeping(Feature):
     def gauges(self, store: Store) -> Gauges:
         config, metadata = self.config, store.metadata
-        usage = CachedReading(partial(metadata.usage, config.observability.bucket_labels_max))
+        usage = CachedReading(partial(_read_usage, metadata, config.observability.bucket_labels_max))
         garbage = CachedReading(partial(backlog, store))
         return {
-            "usage": lambda: _usage_gauges(store, usage()),
+            "usage": lambda: _usage_gauges(store, *usage(), config.observability.bucket_labels_max),
             "files": lambda: scraped.file_gauges(metadata.file_bytes()),
             "disks": partial(scraped.disk_gauges, scraped.disks_of(config)),
             "garbage": lambda: scraped.backlog_gauges(*garbage()),
@@ -67,8 +69,16 @@ class Housekeeping(Feature):
             store.tasks.on_exit.append(partial(uses.save_before_exit, store))
 
 
-def _usage_gauges(store: Store, usage: Usage) -> list[Metric]:
-    return scraped.usage_gauges(usage, store.features[NoncurrentSizes].of(store.metadata, usage.largest))
+def _read_usage(metadata: MetadataStore, largest: int) -> tuple[Usage, dict[str, int]]:
+    usage = read_usage(metadata, largest)
+    return usage, dict(trash_limits(metadata, usage))
+
+
+def _usage_gauges(store: Store, usage: Usage, limits: dict[str, int], labels_max: int) -> list[Metric]:
+    return [
+        *scraped.usage_gauges(usage, store.features[NoncurrentSizes].of(store.metadata, usage.largest)),
+        *scraped.trash_gauges(usage.trash_bytes, limits, labels_max),
+    ]
 
 
 def _scrub(worker: Worker, schedule: Schedule) -> None:

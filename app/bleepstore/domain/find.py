@@ -11,6 +11,7 @@ TOKEN: Final = "continuation-token"
 WITH_VERSIONS: Final = "with-versions"
 NEXT_HEADER: Final = "x-bleepstore-next-token"
 SKIPPED_HEADER: Final = "x-bleepstore-skipped"
+TRASH_HEADER: Final = "x-bleepstore-trash-bytes"
 USAGE_TYPE: Final = "application/json"
 ROWS_TYPE: Final = "application/x-ndjson"
 DEPTH_MAX: Final = 100

@@ -185,6 +185,18 @@ groups:
           summary: The {{ $labels.disk }} disk of BleepStore at {{ $labels.instance }} is running out of inodes
           description: Only {{ $value | humanizePercentage }} of the disk's inodes are free. Each object larger than storage.inline_max_bytes needs an inode.
           runbook: docs/operate/alerts.md#bleepstoreinodesrunout
+      - alert: BleepStoreTrashFillsUp
+        expr: |-
+          (
+            max without (instance, pod) (bleepstore_trash_used_ratio unless on (job, instance) bleepstore:standalone)
+            or bleepstore_trash_used_ratio and on (job, instance) bleepstore:standalone
+          ) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The trash of {{ $labels.bucket }} at {{ or $labels.instance $labels.job }} is nearly full
+          description: It holds {{ $value | humanizePercentage }} of its limit. Above the limit, the bucket refuses uploads.
+          runbook: docs/operate/alerts.md#bleepstoretrashfillsup
       - alert: BleepStoreLogGrows
         expr: bleepstore_sqlite_wal_bytes > 300 * 1024 * 1024
         for: 10m

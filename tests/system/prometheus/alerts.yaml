@@ -104,6 +104,13 @@ BleepStoreInodesRunOut:
     inodes{disk="storage"}: '0x30'
     inodes_free{disk="metadata"}: 10x30
     inodes{disk="metadata"}: 100x30
+BleepStoreTrashFillsUp:
+  about: store
+  at: 30
+  fires:
+    trash_used_ratio{bucket="photos"}: 0.5x20 0.95x20
+  silent:
+    trash_used_ratio{bucket="photos"}: 0.95x20 0.89x20
 BleepStoreLogGrows:
   about: server
   at: 15

@@ -47,7 +47,7 @@ def running_scene(directory: Path) -> Iterator[Scene]:
     """Start the servers, Prometheus and the load.
 
     `embedded` has two workers, a separate metrics port that requires a token, a low connection limit, a queue,
-    an origin and a gateway's root.
+    a trash, an origin and a gateway's root.
     """
     require_prometheus()
     require_python("boto3")
@@ -62,6 +62,8 @@ def running_scene(directory: Path) -> Iterator[Scene]:
         root = writable(directory / "root", gateway=True) | {"writable": False}  # so that new buckets are ordinary
         flags = (*guarded, *small, *queue, *origin, "--backup.repository", str(directory / "backups"))
         environ = {"BLEEPSTORE_STORAGE_ORIGINS": json.dumps({"root": root})}
+        (state := directory / "state.yaml").write_text("buckets: [{name: kept, trash: {keep: 1d, max_bytes: 1GiB}}]")
+        environ["BLEEPSTORE_SERVER_STATE_FILE"] = str(state)
         embedded = RunningServer(directory / "embedded", flags, workers=2, environ=environ)
         upstream = RunningServer(directory / "upstream")
         for server in (embedded, upstream):

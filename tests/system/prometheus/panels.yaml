@@ -9,6 +9,7 @@ gauges:
   bucket_bytes{bucket="films"}: 5000
   bucket_noncurrent_bytes{bucket="films"}: 1500
   bucket_upload_bytes{bucket="films"}: 600
+  trash_bytes{bucket="films"}: 400
   objects_total: 11
   multipart_uploads_open: 2
   disk_free_bytes{disk="storage"}: 25
@@ -101,6 +102,7 @@ panels:
   Largest buckets (top 10): [{total: 8000 stores, lines: 2}]
   Noncurrent versions by bucket (top 10): [{total: 1500 stores}]
   Incomplete uploads by bucket (top 10): [{total: 600 stores}]
+  Trash by bucket (top 10): [{total: 400 stores}]
   Disk usage: [{total: 0.75 servers, lines: 1 servers}]
   Predicted free space in 24 hours: [{total: 25 servers, lines: 1 servers}]
   Stored bytes and objects: [{total: 8000 stores}, {total: 11 stores}]

@@ -11,6 +11,7 @@ from bleepstore import runtime
 from bleepstore.admin.minio import space
 from bleepstore.admin.minio.call import Call, NoSuchOperation, json_response
 from bleepstore.cluster.status.reader import StatusReader
+from bleepstore.core.buckets.usage import read_usage
 from bleepstore.domain.names import shown
 from bleepstore.events.notifications import targets
 from bleepstore.observe.metrics.process_collector import server_start_s
@@ -46,7 +47,7 @@ def info(call: Call) -> S3Response:
         document["backend"] = space.backend(disks, COPY)
         document["servers"] = [server | _IN_POOL | {"drives": space.drives(disks, COPY)}]
     if status is None or status["storage"]["survey_sets_left"] is not None:  # otherwise the metadata does not answer
-        usage = runtime.offload_scan(store.metadata.usage, 0)
+        usage = runtime.offload_scan(read_usage, store.metadata, 0)
         document |= {
             "buckets": {"count": usage.buckets},
             "objects": {"count": usage.objects},

@@ -10,6 +10,7 @@ from typing import Any, Final, Self
 from bleepstore import runtime
 from bleepstore.admin.minio.call import Call, json_response
 from bleepstore.config import Config
+from bleepstore.core.buckets.usage import read_usage
 from bleepstore.domain.dates import iso_date
 from bleepstore.observe.metrics.store_collector import disks_of, read_disk
 from bleepstore.s3.request import S3Response
@@ -90,7 +91,7 @@ def _drive(disk: Mapping[str, Any], share: float) -> dict[str, Any]:
 
 
 def _usage(call: Call) -> S3Response:
-    found = call.request.store.metadata.usage(BUCKETS_MAX)
+    found = read_usage(call.request.store.metadata, BUCKETS_MAX)
     return json_response(
         {
             "lastUpdate": iso_date(call.now_ms),

@@ -38,6 +38,7 @@ _BUCKET_COLUMNS: Final = (
     "name", "owner", "objects", "size_bytes", "max_bytes", "noncurrent_versions", "noncurrent_bytes", "uploads",
     "upload_bytes", "versioning", "created",
 )  # fmt: skip
+_RARE_COLUMNS: Final = ("trash_keep", "trash_bytes", "origin", "origin_state")  # shown if any bucket has them
 
 
 def add_command(top: Commands, text: str) -> None:
@@ -186,7 +187,7 @@ def _add_buckets(add: Add) -> None:
 
 def _list_buckets(client: AdminClient, options: Options) -> None:
     buckets = list(client.all("buckets", prefix=options.prefix))
-    more = ("origin", "origin_state") if not options.as_json and any("origin" in each for each in buckets) else ()
+    more = [name for name in _RARE_COLUMNS if not options.as_json and any(name in each for each in buckets)]
     print_rows([dict.fromkeys(more) | each for each in buckets], (*_BUCKET_COLUMNS, *more), options)
     for each in buckets:
         if each.get("fork_state") == "unfinished":

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from argparse import ArgumentTypeError
+from collections.abc import Mapping
 from typing import Final
 
 from bleepstore.cli import tables
@@ -12,6 +13,7 @@ from bleepstore.cli.invocation import OK, Commands, Invocation
 from bleepstore.domain import find
 from bleepstore.observe.terminal import notify, print_json, printable
 from bleepstore.s3_client.find import folder_sizes
+from bleepstore.util.sizes import binary_size
 
 _TITLES: Final = ("OBJECTS", "SIZE", "OLD VERSIONS", "OLD SIZE", "MARKERS", "UPLOADS", "UPLOAD SIZE", "FOLDER")
 _NEEDS: Final = {
@@ -41,7 +43,14 @@ def add_command(commands: Commands, text: str) -> None:
 def run(invocation: Invocation) -> int:
     options = invocation.options
     bucket, prefix = s3_access.location(options.location)
-    totals = folder_sizes(s3_access.fetcher(invocation, bucket), prefix, options.depth)
+    send, headers = s3_access.fetcher(invocation, bucket), dict[str, str]()
+
+    def fetch(query: Mapping[str, str]) -> tuple[Mapping[str, str], bytes]:
+        page = send(query)
+        headers.update(page[0])
+        return page
+
+    totals = folder_sizes(fetch, prefix, options.depth)
     names = sorted(totals)
     if options.sort == "size":
         names.sort(key=lambda name: -find.all_bytes(totals[name]))
@@ -52,6 +61,8 @@ def run(invocation: Invocation) -> int:
         sys.stdout.write(tables.aligned([_TITLES, *cells], [title != "FOLDER" for title in _TITLES]))
         sys.stdout.flush()
         notify(f"sizes are logical: {_LOGICAL}")
+    if trash_bytes := int(headers.get(find.TRASH_HEADER, 0)):
+        notify(f"not included: {binary_size(trash_bytes)} in the trash of the whole bucket")
     for name, count in zip(find.COUNTS, totals[prefix], strict=True):
         if count is None and name in _NEEDS:
             notify(f"not shown: {_NEEDS[name]}")

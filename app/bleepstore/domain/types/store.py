@@ -122,6 +122,7 @@ class Usage:
     size_bytes: int
     largest: tuple[BucketUsage, ...] = ()
     upload_bytes: int = 0
+    trash_bytes: Mapping[str, int] = field(default_factory=dict)  # by bucket, largest first; see `core.buckets.usage`
 
 
 @frozen_dataclass

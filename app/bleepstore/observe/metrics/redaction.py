@@ -26,7 +26,7 @@ OPEN_LABELS: Final = frozenset(
 _OPEN_IN_EXTENSIONS: Final = frozenset({"endpoint", "le", "method", "pid", "quantile", "status", "version"})
 _QUEUE: Final = ("consumer", "queue")  # the only consumer whose name is fixed
 # The buckets without a quota would count against a sum of quotas.
-_OMITTED: Final = (f"{PREFIX}bucket_quota_",)
+_OMITTED: Final = (f"{PREFIX}bucket_quota_", f"{PREFIX}trash_limit_")
 
 
 class RedactedCollector:
@@ -63,6 +63,6 @@ def _merger(metric: Metric) -> Callable[[float, float], float]:
     """Amounts are summed. Other gauges keep their worst value, so that alerts fire as they do with names."""
     if metric.type == "gauge" and metric.name.endswith("_timestamp_seconds"):
         return min
-    if metric.type == "gauge" and metric.name.endswith(("_seconds", "_failing", "_backlog", "_limit")):
+    if metric.type == "gauge" and metric.name.endswith(("_seconds", "_failing", "_backlog", "_limit", "_ratio")):
         return max
     return operator.add

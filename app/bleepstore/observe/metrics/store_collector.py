@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from bleepstore.config.checks.backends import config_of
@@ -109,6 +110,24 @@ def usage_gauges(usage: Usage, noncurrent_bytes: Mapping[str, int | None] | None
         of_each(
             "bucket_quota_objects", "Limit of bucket_objects, for buckets that have one", lambda each: each.max_objects
         ),
+    ]
+
+
+def trash_gauges(sizes: Mapping[str, int], limits: Mapping[str, int], labels_max: int) -> list[Metric]:
+    """Both mappings have bytes by bucket. The first `labels_max` buckets of `sizes` are named."""
+    named = set(islice(sizes, labels_max))
+    used: dict[tuple[str, ...], float] = {}
+    ratios: dict[tuple[str, ...], float] = {}
+    for bucket, size_bytes in sizes.items():
+        label = (bucket if bucket in named else OTHER_BUCKETS,)
+        used[label] = used.get(label, 0) + size_bytes
+        if bucket in limits:
+            ratios[label] = max(ratios.get(label, 0), size_bytes / max(limits[bucket], 1))
+    known: Samples = {(bucket,): max_bytes for bucket, max_bytes in limits.items() if bucket in named}
+    return [
+        gauge("trash_bytes", "Bytes in a bucket's trash, which are not in bucket_bytes", used, "bucket"),
+        gauge("trash_limit_bytes", "Size of the trash above which its bucket refuses uploads", known, "bucket"),
+        gauge("trash_used_ratio", "Size of the trash, divided by its limit", ratios, "bucket"),
     ]
 
 

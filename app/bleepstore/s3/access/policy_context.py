@@ -12,7 +12,9 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import lru_cache
 
+from bleepstore.auth.authz import admin_actions
 from bleepstore.auth.authz.fingerprints import fingerprint
+from bleepstore.auth.authz.identity import IamIdentity
 from bleepstore.auth.credentials import read_timestamp
 from bleepstore.domain.conditions import ANY, parse_etags
 from bleepstore.domain.dates import iso_date
@@ -44,6 +46,21 @@ _STORED_KEYS = {
 _TAGGING_BUCKETS = frozenset(
     {"CreateBucket", "PutBucketTagging", "DeleteBucketTagging", "TagResource", "UntagResource"}
 )
+
+
+def may_administer(request: S3Request, action: str) -> bool:
+    """Return whether the caller may perform an admin action, such as "admin:CreateUser".
+
+    Apart from the root user, users who are defined in the server's configuration cannot perform admin actions.
+    """
+    caller, identity = request.principal, request.principal.member
+    if not request.enforces_access or (caller.is_root and identity is None):
+        return True
+    return (
+        isinstance(identity, IamIdentity)
+        and identity.account.is_root
+        and admin_actions.allow(identity.own_policies, action, lambda name: value(request, name, None))
+    )
 
 
 def value(request: S3Request, name: str, version: Version | None) -> tuple[str, ...] | None:

@@ -21,7 +21,9 @@ def redacted(collector):
         ("feed_backlog", [3]),
         ("feed_backlog_limit", [3]),
         ("origin_last_scan_timestamp_seconds", [2]),
+        ("trash_used_ratio", [3]),
         ("bucket_quota_bytes", []),
+        ("trash_limit_bytes", []),
     ],
 )
 def test_amounts_are_summed_and_other_gauges_keep_their_worst_value(case):

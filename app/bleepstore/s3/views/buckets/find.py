@@ -14,6 +14,7 @@ from bleepstore.core import lookup
 from bleepstore.core.objects import versions
 from bleepstore.core.objects.folder_sizes import FolderSizes, Position, Stage
 from bleepstore.domain import find
+from bleepstore.domain.config.names import TRASH_OF
 from bleepstore.domain.errors import AccessDenied, InvalidArgument
 from bleepstore.domain.find import ROWS, TOKEN, USAGE, WITH_VERSIONS
 from bleepstore.domain.names import is_version_id
@@ -27,9 +28,13 @@ from bleepstore.s3.views.common import decode_token, encode_token, limit_paramet
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
+    from bleepstore.core.trash import settings as trash
     from bleepstore.jobs.reports import json_rows
+    from bleepstore.s3.access import policy_context
 else:
     json_rows = LazyModule("bleepstore.jobs.reports.json_rows")
+    policy_context = LazyModule("bleepstore.s3.access.policy_context")
+    trash = LazyModule("bleepstore.core.trash.settings")
 
 bp = S3Blueprint("find")
 
@@ -73,7 +78,7 @@ def get_folder_sizes(request: S3Request) -> S3Response:
     )
     folders, following = sizes.page(_position(request, USAGE))
     listed = [{"folder": name, **dict(zip(find.COUNTS, folders[name], strict=True))} for name in sorted(folders)]
-    headers = [("Content-Type", find.USAGE_TYPE), *_next_header(USAGE, following)]
+    headers = [("Content-Type", find.USAGE_TYPE), *_next_header(USAGE, following), *_trash_header(request)]
     return S3Response(200, headers, json.dumps({"folders": listed}, separators=(",", ":")).encode())
 
 
@@ -100,6 +105,17 @@ def list_rows(request: S3Request) -> S3Response:
             break
     headers = [("Content-Type", find.ROWS_TYPE), (find.SKIPPED_HEADER, str(skipped)), *_next_header(ROWS, following)]
     return S3Response(200, headers, "".join(lines).encode())
+
+
+def _trash_header(request: S3Request) -> list[tuple[str, str]]:
+    """Return the size of the bucket's whole trash, on the first page and for a caller who may know it."""
+    metadata = request.store.metadata
+    if request.query.get(TOKEN) or not metadata.configured(TRASH_OF, "", 1):
+        return []
+    found = trash.find_trash(metadata, request.bucket.name)
+    if found is None or not policy_context.may_administer(request, "admin:ListTrash"):
+        return []
+    return [(find.TRASH_HEADER, str(metadata.bucket_quota(found).size_bytes))]
 
 
 def _may_list_parts(request: S3Request, upload: Upload) -> bool:
