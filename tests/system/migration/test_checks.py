@@ -157,9 +157,9 @@ def test_the_multipart_etag_of_an_early_garage_is_accepted(minio, old, here, pro
 @pytest.mark.parametrize("variables", [{"BLEEPSTORE_TRASH_KEEP": "7d"}])
 def test_a_bucket_with_the_name_of_a_trash_is_named_and_the_others_are_copied(minio, old, here):
     old.create_bucket(Bucket="plain--trash")
+    for bucket in ("plain", "plain--trash"):
+        old.put_object(Bucket=bucket, Key=f"of-{bucket}", Body=b"x")
     for _ in range(2):  # the second time, a trash has that name
-        for bucket in ("plain", "plain--trash"):
-            old.put_object(Bucket=bucket, Key=f"of-{bucket}", Body=b"x")
         assert re.search("plain--trash.*reserved for the trash", migrate(here, minio, status=1)["errors"])
         assert_alike(old, "plain", here.client(), "plain")
         here.client().put_object(Bucket="plain", Key="lost")
