@@ -102,6 +102,7 @@ def test_only_prune_removes_and_never_a_bucket_with_objects(server):
     assert "bucket vault: kept, because it has objects" in apply(server, little, "--prune")
     left = {section: entries for section, entries in yaml.safe_load(dump(server)).items() if entries}
     assert [each["name"] for each in left.pop("roles")] == ["reader"]
+    assert left["buckets"][0].pop("trash") == {"keep": "7d", "max_bytes": 1 << 30}
     assert left == {"buckets": [{"name": name, "versioning": "Enabled"} for name in ("site", "vault")]}
 
 

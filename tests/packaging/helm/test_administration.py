@@ -12,7 +12,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from bleepstore.config.state_file.schema import conformed
-from tests.packaging.helm.charts import MAJORS, Refused, rendered, with_values
+from tests.packaging.helm.charts import MAJORS, RELEASE, Refused, rendered, with_values
 from tests.packaging.helm.conftest import SECRETS
 from tests.packaging.helm.jobs import TIMEOUT_S, WITHOUT_JOB, apply
 from tests.support.servers import boto_client
@@ -61,7 +61,7 @@ def test_users_are_created_and_limited_by_their_policies(
 @pytest.mark.parametrize("major", MAJORS)
 def test_a_buckets_trash_joins_its_entry_in_the_state(major: int) -> None:
     def declared(values: dict[str, Any]) -> Any:
-        (text,) = with_values(major, values).one("ConfigMap", "s3-bleepstore-identities")["data"].values()
+        (text,) = with_values(major, values).one("ConfigMap", f"{RELEASE}-bleepstore-identities")["data"].values()
         return conformed(json.loads(text))["buckets"]
 
     buckets = [{"name": "photos", "trash": "7d"}, {"name": "films", "trash": False}, {"name": "plain"}]
