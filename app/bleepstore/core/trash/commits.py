@@ -364,7 +364,7 @@ def _outcome(publish: Callable[[], Published]) -> Published | S3Error:
 def _unkept(error: S3Error) -> S3Error:
     """Return the error for a change whose entry was not written. The change itself has certainly not happened."""
     if isinstance(error, OutcomeUnknown):
-        return ServiceUnavailable("Nothing was changed, because the metadata server did not answer. Please try again.")
+        return ServiceUnavailable("Nothing was changed, because the trash could not be written. Please try again.")
     if not isinstance(error, SlowDown):
         return error
     return SlowDown(
