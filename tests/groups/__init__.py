@@ -113,6 +113,7 @@ FULL = {
     "s3-cluster": in_cluster(on_cluster.WHOLE, f"not full or {EACH_STORE}"),
     "s3-cluster-degraded": in_cluster(on_cluster.DEGRADED, EACH_STORE),
     "s3-gateway": Group("api/s3", f"not full and {USUAL}", {on_gateway.VARIABLE: "1"}),
+    "s3-trash": Group("api/s3", f"not full and {USUAL}", {"BLEEPSTORE_TRASH_KEEP": "7d"}),
     # Mutants are excluded, because only the fixed examples are certain to detect them.
     "random": Group(
         "unit contract system/server api/iam system/reliability/models/test_reference_model.py",

@@ -31,8 +31,8 @@ STOP_TIMEOUT_S = 30 + PATIENCE_S  # a stopping server gives its requests 30 s to
 ENGINE_TIMEOUT_S = 280.0
 ACCESS_KEY = "test-access-key"
 SECRET_KEY = "test-secret-key-0123456789"
-# The only variables that a server inherits from the test environment. BLEEPSTORE_SERVER_SHORT_WAY lets the whole suite
-# run without the fast path.
+# The only variables that a server inherits from the test environment. Groups use the settings among them to run a
+# whole suite without the fast path, with hooks, or with the trash.
 PASSED_ON = (
     "PATH",
     "HOME",
@@ -42,6 +42,7 @@ PASSED_ON = (
     long_timeouts.VARIABLE,
     "BLEEPSTORE_SERVER_SHORT_WAY",
     "BLEEPSTORE_SERVER_EXTENSION",
+    "BLEEPSTORE_TRASH_KEEP",
 )
 STORAGE_PREFIX = "BLEEPSTORE_STORAGE_"
 METADATA_PREFIX = "BLEEPSTORE_METADATA_"

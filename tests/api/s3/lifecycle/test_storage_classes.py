@@ -43,6 +43,7 @@ def server(cold: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Run
         "BLEEPSTORE_STORAGE_BACKENDS": json.dumps({"cold": entry}),
         "BLEEPSTORE_ENCRYPTION_KEYS": f"k:{'A' * 43}=",
         "BLEEPSTORE_ENCRYPTION_BY_DEFAULT": "false",
+        "BLEEPSTORE_TRASH_KEEP": "off",  # even in the group s3-trash, because each test waits for its space to be freed
     }
     flags = ("--lifecycle.day_seconds", "4", "--storage.garbage_grace_s", "0")
     running = RunningServer(tmp_path_factory.mktemp("classes") / "data", flags, environ, workers=2)
