@@ -1,4 +1,4 @@
-"""Verifies that the checks for R-02, R-05 and R-13 can fail.
+"""Verifies that the checks for R-02, R-05, R-13 and R-36 can fail.
 
 Each check runs on a server that breaks the guarantee, and must report what is broken. The mutants for R-35 are detected
 by timing, in tests/limits/test_long_work_mutants.py.
@@ -11,6 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.conftest import StartServer
+from tests.system.mutants import serve_late_entries
+from tests.system.reliability.crashes import trash_storm
 from tests.system.reliability.crashes.durability_checks import watch_server
 from tests.system.reliability.crashes.storm import Plan, Storm
 from tests.system.reliability.outages.locked_database_checks import complaints, filled
@@ -22,6 +24,17 @@ def test_kill_storm_detects_lost_writes_of_a_server_that_responds_before_committ
     report = Storm(start_server(workers=2, module="tests.system.mutants.serve_early_answers"), BRIEF).run()
     print(report, *report.tally.complaints, sep="\n")
     assert [complaint for complaint in report.tally.complaints if complaint.startswith("lost: ")]
+
+
+def test_kill_storm_detects_a_server_that_commits_before_it_fills_the_trash(
+    start_server: StartServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Storm, "_kill_a_worker", lambda _: None)  # so that the version that is lost was acknowledged
+    storm = trash_storm.TrashStorm(
+        start_server(module=serve_late_entries.__name__, environ=trash_storm.environ()), BRIEF
+    )
+    assert storm.run().tally.complaints == []
+    assert storm.complaints_of_trash()
 
 
 @pytest.mark.parametrize(
