@@ -37,6 +37,8 @@ class Row(NamedTuple):
 
 
 def _has_late_buckets(config: Config) -> object:
+    if config.is_cluster and config.trash.keep_s and config.server.default_buckets:
+        return True
     return config.storage.backend == "tiered" and (config.server.default_buckets or config.storage.origins)
 
 

@@ -4,16 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from random import Random
 
 import pytest
+from botocore.exceptions import ClientError
 
 from bleepstore import __version__
+from bleepstore.domain.admin_error import AdminError
 from bleepstore.storage.peers.record_format import NEW, RecordFormat
 from tests import ROOT
 from tests.api.s3.notified import webhooks
-from tests.support.cluster import SAMPLE, Cluster, RunningNode
+from tests.support.bucket_jobs import BucketJobs
+from tests.support.cluster import SAMPLE, Cluster, RunningNode, free_address
 from tests.support.components import require_stock_rqlited
 from tests.support.releases import BEFORE_BLOCKS, RQLITED, unpack_release
 from tests.support.servers import GUARD
@@ -42,7 +46,7 @@ def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, code: str) -> None:
     release therefore gives these roles to the other release.
     """
     with Receiver() as receiver, ExitStack() as running, ExitStack() as writing:
-        environ = {**CODES[code], **MASTER_KEY, **webhooks(primary=receiver)}
+        environ = {**CODES[code], **MASTER_KEY, **webhooks(primary=receiver), RQLITED: require_stock_rqlited()}
         cluster = running.enter_context(old_cluster(tmp_path, environ).running())
         storm, exchanges = Storm(cluster), Exchanges(receiver)
         storm.load = Load(cluster, clients=CLIENTS)
@@ -80,13 +84,44 @@ def test_a_rolling_upgrade_loses_no_write(tmp_path: Path, code: str) -> None:
         assert [each.name for each in cluster.nodes if "place.unsettled" in each.log()] == []
 
 
+def test_the_trash_waits_for_the_last_upgrade(tmp_path: Path) -> None:
+    """An old node would destroy versions without keeping them. The upgraded nodes must serve meanwhile."""
+    with old_cluster(tmp_path, {}).running() as cluster:
+        first, second, last = cluster.nodes
+        first.store_sample()
+        s3, jobs = first.client(**RETRIES), BucketJobs(first)
+        turn_on = partial(jobs.call, "PUT", "buckets", "sample", "trash", keep="1d")
+        for node in cluster.nodes:
+            if node is last:
+                with pytest.raises(AdminError, match="once all nodes of the cluster have been upgraded"):
+                    turn_on()
+                with pytest.raises(ClientError, match="once all nodes of the cluster have been upgraded"):
+                    second.client().create_bucket(Bucket="early")
+                assert [each["Name"] for each in s3.list_buckets()["Buckets"]] == ["sample"]
+            assert node.terminate() == 0
+            upgrade(node)
+            node.environ = {
+                **node.environ,
+                "BLEEPSTORE_TRASH_KEEP": "1d",
+                "BLEEPSTORE_SERVER_DEFAULT_BUCKETS": "default",
+                "BLEEPSTORE_SERVER_ADMIN_BIND": free_address(),
+            }
+            cluster.start(node)
+            node.assert_intact()
+
+        wait_until(lambda: new_formats_of(first) == NEW, "the new formats")
+        wait_until(lambda: len(s3.list_buckets()["Buckets"]) == 2, "the default bucket")
+        assert turn_on()["enabled"]
+        assert jobs.call("GET", "buckets", "default", "trash")["enabled"]
+
+
 def old_cluster(folder: Path, environ: dict[str, str]) -> Cluster:
     """Return three nodes of RELEASE, with its own version of hurried.py. They have not been started."""
     cluster, tree = prepared(Cluster(folder, environ=environ), "tests.cluster.hurried"), folder / RELEASE
     app = unpack_release(BEFORE_BLOCKS, tree, "tests/__init__.py", "tests/cluster", "tests/support")
     for node in cluster.nodes:
         node.cwd = tree
-        node.environ = {**node.environ, "PYTHONPATH": f"{app}:{GUARD}", RQLITED: require_stock_rqlited()}
+        node.environ = {**node.environ, "PYTHONPATH": f"{app}:{GUARD}"}
     return cluster
 
 

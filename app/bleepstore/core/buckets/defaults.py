@@ -10,8 +10,8 @@ from bleepstore.auth.authz.resource import POLICY_DOCUMENT
 from bleepstore.config.model import Config
 from bleepstore.config.values.buckets import DefaultBucket
 from bleepstore.core.buckets import policy as bucket_policy
-from bleepstore.core.buckets.crud import BucketSpec, create_bucket, put_versioning
-from bleepstore.core.hooks import GatewayRoot
+from bleepstore.core.buckets.crud import BucketSpec, DefaultTrash, create_bucket, put_versioning
+from bleepstore.core.hooks import GatewayRoot, NodeUpgrades
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import (
     AccessDenied,
@@ -51,6 +51,8 @@ def ensure(store: Store, specs: Sequence[DefaultBucket], owner_id: str) -> None:
         try:
             versioning = store.metadata.bucket(name).versioning
         except NoSuchBucket:
+            if waits_for_nodes(store):
+                continue
             versioning = Versioning.UNVERSIONED
             policy = bucket_policy.canned(spec.access, name) if spec.access else None
             try:
@@ -60,6 +62,11 @@ def ensure(store: Store, specs: Sequence[DefaultBucket], owner_id: str) -> None:
         if spec.is_versioned and not spec.is_locked and versioning is Versioning.UNVERSIONED:
             with suppress(InvalidBucketState):  # it follows an origin, and gets versioning at a later start
                 put_versioning(store, store.metadata.bucket(name), Versioning.ENABLED)
+
+
+def waits_for_nodes(store: Store) -> bool:
+    """Return whether new buckets need a trash that some node may not know. `bootstrap.late_buckets` creates them later."""
+    return bool(store.features[DefaultTrash].keep_s) and not store.features[NodeUpgrades].know_trash()
 
 
 def _follow_changed_access(store: Store, specs: Sequence[DefaultBucket]) -> None:
