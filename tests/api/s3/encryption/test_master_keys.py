@@ -10,7 +10,9 @@ import pytest
 
 from tests.api.s3.conftest import ring
 from tests.api.s3.encryption.commands import command
+from tests.support.bucket_jobs import BucketJobs
 from tests.support.launchers import Configured, refusal_at_start
+from tests.support.ports import free_port
 from tests.support.servers import RunningServer
 
 FIRST, SECOND = ring("first"), ring("second")
@@ -68,6 +70,25 @@ def test_a_key_that_objects_need_cannot_be_removed_unless_it_is_declared_lost(
         assert done.returncode == 0, done.stderr
     server.file.write_text(json.dumps({"encryption": {"lost_keys": ["first"]}}))
     assert server.start().client().list_objects_v2(Bucket="b-ucket")["KeyCount"] == 1
+
+
+@pytest.mark.full
+@pytest.mark.needs_sqlite
+def test_a_replaced_key_is_needed_for_as_long_as_a_trash_has_its_objects(server: Configured) -> None:
+    server.environ = {"BLEEPSTORE_TRASH_KEEP": "1d", "BLEEPSTORE_SERVER_ADMIN_BIND": f"127.0.0.1:{free_port()}"}
+    s3, jobs = server.client(), BucketJobs(server)
+    write(server.start())
+    s3.delete_object(Bucket="b-ucket", Key="k")
+    give(server, SECOND)
+    assert "objects still need it" in server.refuse_reload()
+    give(server, SECOND, FIRST)
+    server.restart()
+    jobs.restore("b-ucket")
+    assert read(server) == b"bytes"
+    s3.put_object(Bucket="b-ucket", Key="k", Body=b"newer")
+    jobs.call("POST", "buckets", "b-ucket", "trash", "empty", prefix="k")
+    give(server, SECOND)
+    assert read(server.restart()) == b"newer"
 
 
 @pytest.mark.full
