@@ -26,7 +26,7 @@ from bleepstore.console.buckets import (
 )
 from bleepstore.console.errors import Failure
 from bleepstore.console.form_parser import FormRequest
-from bleepstore.console.history import jobs, past
+from bleepstore.console.history import jobs, past, trash
 from bleepstore.console.login import openid, views as login
 from bleepstore.console.monitoring import overview, traffic
 from bleepstore.console.objects import (
@@ -55,7 +55,7 @@ ASSET_AGE_S: Final = 86_400
 _PAGES: Final = (login, openid, home, origins, jobs, users, groups, keys, policies, overview, traffic)
 _BUCKET_PAGES: Final = (
     browse, past, search, uploads, downloads, bulk, details, versions, preview, share,
-    settings, public, web, lifecycle, notifications, replication, rules,
+    settings, public, web, lifecycle, notifications, replication, rules, trash,
 )  # fmt: skip
 
 _log = logging.getLogger("bleepstore.console")
@@ -99,6 +99,7 @@ def _prepare_templates(app: flask.Flask) -> None:
         cached_url=pages.cached_url,
         may=context.may,
         might=context.might,
+        is_root=context.is_root,
         may_list_jobs=context.may_list_jobs,
         s3_url=context.s3_url,
         region=context.region,
@@ -108,7 +109,7 @@ def _prepare_templates(app: flask.Flask) -> None:
         size=binary_size, counted=pages.counted, moment=pages.moment, pretty=pages.pretty, grouped="{:,}".format,
         quoted=quote, shell=shlex.quote, icon=kinds.icon, parent=paths.parent, basename=paths.basename,
         ancestors=paths.ancestors, fingerprint=forms.fingerprint, exact_size=exact_size,
-        giving_way=pacing.giving_way, header_text=text_of,
+        giving_way=pacing.giving_way, header_text=text_of, segments=paths.segments,
     )  # fmt: skip
     for name in templates.list_templates():
         templates.get_template(name)

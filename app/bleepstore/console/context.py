@@ -79,6 +79,11 @@ def may(*actions: str) -> bool:
     return any(map(Permissions(browser_request()).may, actions))
 
 
+def is_root() -> bool:
+    """Return whether the visitor is root, without restrictions. See `may`."""
+    return Permissions(browser_request()).is_root
+
+
 def might(action: str) -> bool:
     """Return whether the visitor's own policies may allow an action on anything. See `may`."""
     principal = visitor().principal

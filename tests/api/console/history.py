@@ -36,6 +36,23 @@ def damaged(site: ConsoleServer, step_ms: int = 1, name: str = "") -> tuple[str,
     return bucket, then
 
 
+def with_trash(site: ConsoleServer, objects=BEFORE, **options) -> str:
+    bucket = site.bucket(objects, **options)
+    assert site.admin.ask("PUT", f"/admin/buckets/{bucket}/trash", {"keep": "7d"}).status == 200
+    return bucket
+
+
+def delete(site: ConsoleServer, bucket: str, keys) -> None:
+    result = site.s3.delete_objects(Bucket=bucket, Delete={"Objects": [{"Key": key} for key in keys]})
+    assert "Errors" not in result, result
+
+
+def remove_by_force(site: ConsoleServer, bucket: str) -> None:
+    """Send the requests of `mc rb --force`."""
+    delete(site, bucket, site.contents(bucket))
+    site.s3.delete_bucket(Bucket=bucket)
+
+
 def run(client: Client, path: str, **fields) -> tuple[str, str]:
     """Start a job, and return its id and its page once it has ended."""
     response = client.post(path, **fields)

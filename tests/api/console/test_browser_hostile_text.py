@@ -6,7 +6,7 @@ from itertools import product
 
 import pytest
 
-from tests.api.console.history import moment, run
+from tests.api.console.history import delete, moment, run, with_trash
 from tests.api.console.site import ROOT, at
 
 pytestmark = pytest.mark.full
@@ -80,6 +80,19 @@ def test_names_stay_text_in_past_folders_and_jobs(site, root, new_tab):
     tab.go(paths[0])
     assert tab.names() == sorted(texts) * 2
     assert tab.page.evaluate(INJECTED, paths) == []
+
+
+def test_names_stay_text_in_the_trash(site, root, new_tab):
+    keys = [f"{each}/{each}" for each in PAYLOADS]
+    delete(site, bucket := with_trash(site, dict.fromkeys(keys, b"")), keys)
+    paths = [at(bucket, "/trash"), *(at(bucket, "/trash", prefix=each) for each in keys)]
+    paths += [f"/bucket-job?id={run(root, at(bucket, '/trash/restore'), prefix=each)[0]}" for each in ("", keys[6])]
+    tab = new_tab(site.url).log_in(ROOT)
+    assert tab.page.evaluate(INJECTED, paths) == []
+    tab.go(at(bucket, "/trash", prefix=keys[6]))
+    tab.press("Empty")
+    tab.see(f"begins with {keys[6]}")
+    assert tab.page.locator("[data-injected]").count() == 0
 
 
 def test_object_opened_directly_has_no_origin_and_runs_no_script(site, new_tab):

@@ -71,6 +71,13 @@ def test_stale_options_keep_the_newer_ones(site):
     assert [client.post(each, copy="never").status_code for each in (stale, fresh)] == [409, 204]
 
 
+def test_bucket_says_why_it_cannot_have_a_trash(site):
+    Attached(site.server, "photos").attach("nas")
+    for view in ("/settings/trash", "/trash"):
+        page = site.client().get(at("photos", view)).text
+        assert ("with an origin cannot have a trash" in page, "hx-post" in page) == (True, False)
+
+
 def test_the_file_list_says_that_scans_fail(site, new_tab, tmp_path):
     photos, user = Attached(site.server, "photos").attach("nas"), site.client(site.user(allow("s3:*", "*")))
     assert "out of date" not in user.get(at("photos")).text

@@ -137,7 +137,7 @@ def test_an_upload_asks_before_it_replaces_a_deleted_version_for_good(site, new_
     site.s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Suspended"})
     tab = new_tab(site.url).log_in(ROOT, at(bucket))
     tab.upload([{"name": "a.txt", "mimeType": "text/plain", "buffer": b"new"}])
-    tab.see("this would replace a version with this name for good")
+    tab.see("this would replace a version with this name")
     assert site.s3.get_object(Bucket=bucket, Key="a.txt", VersionId="null")["Body"].read() == b"old"
     tab.press("Replace")
     tab.find("a.txt", "link").wait_for()

@@ -71,7 +71,9 @@ def test_pages_warn_of_public_objects_and_of_suspended_versioning(site, root):
     assert ["is public" in root.get(at(bucket, "/object", key=key)).text for key in ("closed", "open")] == [False, True]
     for status in ("Enabled", "Suspended"):
         site.s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": status})
-        assert ("for good" in root.post(at(bucket, "/ask/rename"), item="open").text) == (status == "Suspended")
+        assert ("that version is replaced" in root.post(at(bucket, "/ask/rename"), item="open").text) == (
+            status == "Suspended"
+        )
 
 
 def test_archive_names_the_object_that_cannot_be_read(site):

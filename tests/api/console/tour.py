@@ -11,7 +11,7 @@ from pathlib import Path
 
 from bleepstore.console.forms import fingerprint
 from tests.api.console.browser import Tab, launched
-from tests.api.console.history import damaged, unfinished_fork
+from tests.api.console.history import damaged, delete, remove_by_force, run, unfinished_fork, with_trash
 from tests.api.console.site import ROOT, ConsoleServer, at, in_folder, settings
 from tests.support.bucket_jobs import BucketJobs
 from tests.support.jobs import Jobs, rows
@@ -134,6 +134,21 @@ PAGES = {
     "failed-fork": _job("Fork research as trial"),
     "frozen": (at("run-42", prefix="weather/"),),
     "unfinished": (at("trial"),),
+    "trash-settings": (at("photos", "/settings/trash"),),
+    "trash-off": (at(BUCKET, "/settings/trash"),),
+    "trash-origin": (at("scans", "/settings/trash"),),
+    "trash": (at("photos", "/trash"),),
+    "empty-trash": (at(BUCKET, "/trash"),),
+    "deleted-bucket": (at("old-site", "/trash", prefix="team/", since="1h"),),
+    "emptying": (
+        at("photos", "/trash", since="1h"),
+        lambda tab: tab.press("Empty"),
+        lambda tab: tab.see("This deletes"),
+    ),
+    "restore": (at("photos", "/trash"), lambda tab: tab.press("Restore")),
+    "restore-preview": _job("Restore photos"),
+    "bucket-restore": _job("Restore old-site"),
+    "past-by-trash": (at("photos", "/past", time="1s"),),
     "bucket-jobs": ("/bucket-jobs",),
     "user": ("/user?name=weather-app",),
     "group": ("/group?name=analysts",),
@@ -211,6 +226,7 @@ def _filled(site: ConsoleServer) -> ConsoleServer:
     site.s3.put_bucket_lifecycle_configuration(Bucket=BUCKET, LifecycleConfiguration={"Rules": [rule]})
     Jobs(site.server, "reports").run({"S3DeleteObjectTagging": {}}, rows(BUCKET, ["weather/storm.mp4"]))
     _add_history(site)
+    _add_trashes(site)
     client = site.client()
     site.bucket(dict.fromkeys(("drafts/a", "manual/v1/a", "press/logos/a", "robots.txt"), b""), name="website")
     site.s3.put_object(Bucket="website", Key="index.html", ACL="public-read")
@@ -241,6 +257,15 @@ def _add_history(site: ConsoleServer) -> None:
     jobs.rewind(BUCKET, "100d", dry_run=True, delete=True)
     jobs.fork(BUCKET, "run-42", read_only=True)
     unfinished_fork(site, BUCKET, "trial")
+
+
+def _add_trashes(site: ConsoleServer) -> None:
+    keys = ["2026/alps/ridge.svg", "2026/alps/the-lake-at-dawn-seen-from-the-northern-ridge.svg", "2026/city.svg"]
+    delete(site, with_trash(site, dict.fromkeys([*keys, "index.csv"], PICTURE), name="photos"), keys)
+    site.s3.put_object(Bucket="photos", Key="index.csv", Body=READINGS)
+    remove_by_force(site, with_trash(site, name="old-site"))
+    for bucket in ("photos", "old-site"):
+        run(site.client(), at(bucket, "/trash/restore"))
 
 
 def main(directory: str, *names: str) -> None:

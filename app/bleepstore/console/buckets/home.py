@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import flask
 from werkzeug import Response
 
@@ -16,17 +18,20 @@ from bleepstore.core.hooks import GatewayRoot
 
 bp = flask.Blueprint("home", __name__)
 
+Rows = list[dict[str, Any]]
+
 
 @bp.get("/")
 def index() -> str:
     principal = visitor().principal
-    buckets, following = _all_buckets() if may("admin:DataUsageInfo", "admin:GetBucketQuota") else _own_buckets()
+    buckets, trashes, following = _listing()
     names, identity = {str(each["name"]) for each in buckets}, principal.member
     granted = [] if (principal.is_root and identity is None) or forms.text("after") else reach.everywhere()
     folders = [(bucket, prefix) for bucket, prefix in granted if prefix or bucket not in names]
     return render(
         "buckets/home",
         buckets=buckets,
+        trashes={each["bucket"]: each for each in trashes if each["enabled"] or each["keys"]},
         following=following,
         folders=folders,
         is_gateway=store().features.get(GatewayRoot) is not None,
@@ -64,12 +69,26 @@ def create() -> flask.Response:
     return done(message, flask.url_for("browse.folder", bucket=name))
 
 
-def _all_buckets() -> tuple[list[dict[str, object]], str | None]:
-    found = gateway.admin("GET", "buckets", query={"after": forms.text("after"), "limit": str(PAGE_ROWS)})
-    return found["buckets"], found["next"]
+def _listing() -> tuple[Rows, Rows, str | None]:
+    """Return one page of buckets, the trashes in the same range of names, and where the next page begins."""
+    if not may("admin:DataUsageInfo", "admin:GetBucketQuota"):
+        buckets, following = _own_buckets()  # S3's position is no name, but a part of the first name sorts before it
+        return buckets, _trashes({"after": buckets[0]["name"][:-1]})["trashes"] if buckets else [], following
+    query = {"after": forms.text("after"), "limit": str(PAGE_ROWS)}
+    found, kept = gateway.admin("GET", "buckets", query=query), _trashes(query)
+    last = min(filter(None, (found["next"], kept["next"])), default=None)
+    return (
+        [each for each in found["buckets"] if last is None or each["name"] <= last],
+        [each for each in kept["trashes"] if last is None or each["bucket"] <= last],
+        last,
+    )
 
 
-def _own_buckets() -> tuple[list[dict[str, object]], str | None]:
+def _trashes(query: gateway.Fields) -> Any:
+    return gateway.admin("GET", "trash", query=query) if may("admin:ListTrash") else {"trashes": [], "next": None}
+
+
+def _own_buckets() -> tuple[Rows, str | None]:
     found = attempt(
         gateway.s3,
         "GET",
@@ -80,7 +99,7 @@ def _own_buckets() -> tuple[list[dict[str, object]], str | None]:
             raise found
         return [], None
     listed = found.document
-    buckets: list[dict[str, object]] = [
+    buckets = [
         {"name": each.findtext("Name"), "created": each.findtext("CreationDate")} for each in listed.iter("Bucket")
     ]
     return buckets, listed.findtext("ContinuationToken")

@@ -1,1 +1,1 @@
-"""Folders as they were, rewinds and forks."""
+"""Folders as they were, rewinds, forks and the trash."""

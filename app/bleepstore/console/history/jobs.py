@@ -1,4 +1,4 @@
-"""Starts and follows rewinds and forks. A preview is a job with `dry_run`."""
+"""Starts and follows rewinds, forks and restores from a trash. A preview is a job with `dry_run`."""
 
 from __future__ import annotations
 
@@ -15,12 +15,24 @@ bp = flask.Blueprint("bucket_jobs", __name__)
 POLL_S: Final = 1
 
 _COMMON: Final = ("time", "prefix", "accept_gaps", "skip_denied", "trust_replica_times")
-_FIELDS: Final = {"rewind": (*_COMMON, "delete"), "fork": (*_COMMON, "target", "read_only")}
+_FIELDS: Final = {
+    "rewind": (*_COMMON, "delete"),
+    "fork": (*_COMMON, "target", "read_only"),
+    "restore": ("time", "prefix", "target", "overwrite", "earlier", "skip_denied"),
+}
+_RESTORE_NAMES: Final = {"time": "since", "target": "into"}  # a restore's request has other names than its record
 
 
 @bp.post("/buckets/<bucket>/rewind")
 def preview_rewind(bucket: str) -> flask.Response:
     return _start(bucket, "rewind", _requested("delete") | {"time": forms.required("time"), "dry_run": True})
+
+
+@bp.post("/buckets/<bucket>/trash/restore")
+def preview_restore(bucket: str) -> flask.Response:
+    order = {"prefix": forms.exact("prefix"), "time": forms.text("since"), "target": forms.optional("into_bucket")}
+    flags = {name: bool(forms.text(name)) for name in ("overwrite", "earlier")}
+    return _start(bucket, "restore", {**order, **flags, "dry_run": True})
 
 
 @bp.post("/buckets/<bucket>/fork")
@@ -108,11 +120,13 @@ def _job() -> Any:
 
 def _repeat(job: Any, changes: dict[str, bool]) -> flask.Response:
     if job["kind"] not in _FIELDS:
-        raise Failure("Only rewinds and forks have previews.", 409)
+        raise Failure("Only rewinds, forks and restores have previews.", 409)
     return _start(job["bucket"], job["kind"], {name: job[name] for name in _FIELDS[job["kind"]]} | changes)
 
 
 def _start(bucket: str, kind: str, order: dict[str, object]) -> flask.Response:
-    job = gateway.admin("POST", "buckets", bucket, kind, body={name: value for name, value in order.items() if value})
+    path, names = (("trash", kind), _RESTORE_NAMES) if kind == "restore" else ((kind,), {})
+    body = {names.get(name, name): value for name, value in order.items() if value}
+    job = gateway.admin("POST", "buckets", bucket, *path, body=body)
     message = "Started a preview. It changes nothing." if job["dry_run"] else "Started the job."
     return done(message, flask.url_for("bucket_jobs.page", id=job["id"]))

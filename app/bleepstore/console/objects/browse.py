@@ -9,7 +9,7 @@ from werkzeug import Response
 
 from bleepstore.console import forms, gateway
 from bleepstore.console.access import anonymous
-from bleepstore.console.context import may
+from bleepstore.console.context import is_root, may
 from bleepstore.console.errors import Failure, attempt
 from bleepstore.console.objects import listing, names, reach, sizes, sorting
 from bleepstore.console.objects.address import Address
@@ -25,6 +25,8 @@ def folder(bucket: str) -> str | Response:
     prefix = as_folder(forms.exact("prefix"))
     after, shows_deleted = forms.exact("after"), bool(forms.text("deleted"))
     can, order = reach.in_folder(bucket, prefix), sorting.Order.requested()
+    if can.trash_of and is_root():  # all others may not list it
+        return flask.redirect(flask.url_for("trash.page", bucket=can.trash_of, prefix=prefix or None))
     found = attempt(sizes.below, bucket, prefix) if forms.text("sizes") else {}
     sums = {} if isinstance(found, Failure) else found
     warning = f"The folders' sizes cannot be shown. {found.message}" if isinstance(found, Failure) else ""

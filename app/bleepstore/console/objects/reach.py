@@ -20,13 +20,14 @@ from bleepstore.console.context import may, might
 from bleepstore.core import iterate, lookup
 from bleepstore.core.buckets import object_lock
 from bleepstore.core.hooks import GatewayRoot
-from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.config.names import READ_ONLY, TRASH
 from bleepstore.domain.config.origins import State
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.domain.policy.model import Statement
 from bleepstore.domain.policy.patterns import Pattern
 from bleepstore.domain.special_buckets import rules_of
+from bleepstore.domain.trash import trash_in
 from bleepstore.domain.types import Bucket, Versioning
 from bleepstore.runtime import paced
 from bleepstore.s3.access.authorize import PolicyContext
@@ -61,6 +62,9 @@ class Reach(NamedTuple):
     has_object_lock: bool
     is_suspended: bool  # the bucket's versioning
     keeps_versions: bool | None  # None unless the visitor may delete here, which would reveal it
+    has_trash: bool  # its trash is on, and the visitor may know that
+    rewinds_by_trash: bool  # its trash is on, and the visitor may rewind or fork this folder with it
+    trash_of: str | None  # None unless the bucket holds the trash of another
     might: Callable[[str], bool]  # whether an action may be allowed on any object, also by the bucket's policy
     sees_versions: bool  # the bucket has had versioning, and the visitor may list versions here
     search_prefix: str  # the widest folder around this one that the visitor may search
@@ -80,10 +84,12 @@ class Marks(NamedTuple):
 
 def in_folder(bucket: str, prefix: str) -> Reach:
     may_fork = may("admin:ForkBucket") and might("s3:CreateBucket")
+    sees_trash, may_go_back = may("admin:ListTrash", "admin:SetTrash"), may_fork or may("admin:RewindBucket")
 
     def view(request: S3Request) -> Reach:
         found = request.bucket
         lists = _may(request, "s3:ListBucket", found, prefix)
+        lists_versions = _may(request, "s3:ListBucketVersions", found, prefix)
         paths = set(_named_paths(request, found))
         named = _folders(request, found, paths)
         is_read_only, fork = _is_read_only(request, found), rules_of(found).fork
@@ -116,7 +122,10 @@ def in_folder(bucket: str, prefix: str) -> Reach:
             might=might_here,
             is_suspended=found.versioning is Versioning.SUSPENDED,
             keeps_versions=found.versioning is Versioning.ENABLED if deletes else None,
-            sees_versions=bool(found.versioning.value) and _may(request, "s3:ListBucketVersions", found, prefix),
+            sees_versions=bool(found.versioning.value) and lists_versions,
+            has_trash=sees_trash and TRASH in found.documents,
+            rewinds_by_trash=may_go_back and lists_versions and TRASH in found.documents,
+            trash_of=record.bucket if (record := trash_in(found)) else None,
             search_prefix=next(
                 (
                     each

@@ -76,7 +76,7 @@ def undelete(bucket: str, history: History, can: Reach) -> None:
         return
     if can.is_suspended and history.has_older_null:
         raise Failure(
-            "Versioning is suspended, so a copy of the newest version would replace an older one for good. "
+            "Versioning is suspended, so a copy of the newest version would replace an older one. "
             "Ask someone who has s3:DeleteObjectVersion.",
             409,
         )

@@ -78,7 +78,7 @@ def _check_name(address: Address) -> None:
     names.require_usable_in(address.bucket, address.key)
     is_at_risk = _condition() and flask.request.args.get("suspended") == "true"
     if is_at_risk and attempt(address._replace(version=NULL_VERSION).head):
-        raise Failure("Versioning is suspended, so this would replace a version with this name for good.", 412)
+        raise Failure("Versioning is suspended, so this would replace a version with this name.", 412)
 
 
 def _require_room(address: Address, size_bytes: int) -> None:
