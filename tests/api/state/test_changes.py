@@ -56,6 +56,7 @@ CHANGES = [
     ("buckets.0.abac", "Enabled", "Disabled", "get_bucket_abac"),
     ("buckets.0.tags", "2024", "2025", "get_bucket_tagging"),
     ("buckets.0.quota", "100", "321", "/buckets/site/quota"),
+    ("buckets.0.trash", "7d", "89d", "/buckets/site/trash"),
     ("buckets.0.public_access_block", "true", "false", "get_public_access_block"),
     ("buckets.0.policy", "s3:GetObject", "s3:PutObject", "get_bucket_policy"),
     ("buckets.0.acl", "READ", "WRITE", "get_bucket_acl"),

@@ -4,6 +4,7 @@ import pytest
 
 from bleepstore.config import ConfigError, load_config
 from tests.api.history.scene import Scene
+from tests.api.s3.backends import MIB, blobs, body, flags
 from tests.support.commands import admin_request, administered, command
 from tests.support.origins import write_files
 from tests.support.waiting import wait_until
@@ -57,3 +58,16 @@ def test_a_gateway_skips_a_folder_with_such_a_name_and_serves_the_others(start_s
     server = start_server("--gateway", str(folder), environ=administered())
     wait_until(lambda: RESERVED in command(server, "admin", "origin", "list")[0], "the skipped folder")
     assert [each["Name"] for each in server.client().list_buckets()["Buckets"]] == ["photos"]
+
+
+@pytest.mark.full
+def test_a_trash_can_be_moved_to_another_backend_like_any_bucket(start_server, tmp_path):
+    server = start_server(*(backends := flags(tmp_path)), environ=administered(BLEEPSTORE_TRASH_KEEP="1d"))
+    (s3 := server.client()).create_bucket(Bucket="photos")
+    s3.put_object(Bucket="photos", Key="a", Body=body(1, MIB))
+    s3.delete_object(Bucket="photos", Key="a")
+    for name, moved in (("photos", 0), ("photos--trash", 1)):
+        command(server, "move-bucket", name, "cold", *backends)
+        assert len(blobs(tmp_path / "cold")) == moved
+    command(server, "admin", "trash", "restore", "photos")
+    assert s3.get_object(Bucket="photos", Key="a")["Body"].read() == body(1, MIB)
