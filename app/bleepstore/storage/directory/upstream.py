@@ -97,7 +97,7 @@ class Directory(Upstream):
         self.call(self._delete, name)
 
     def page(self, prefix: str, cursor: str | None) -> Page:
-        """List a folder and its subfolders in order. The cursor names the listing, which reads each folder only once."""
+        """List a folder and its subfolders in order. The cursor names the listing, whose pages share what it read."""
         listing, _, after = (cursor or secrets.token_hex(8)).partition(" ")
         entries = self.call(lambda: list(islice(self._walk(prefix, listing, after), PAGE_ENTRIES)))
         if len(entries) < PAGE_ENTRIES:
