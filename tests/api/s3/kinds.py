@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from datetime import UTC, datetime
 from typing import Any
 
@@ -189,10 +189,10 @@ def apply_rule(s3: Any, rule: dict[str, Any], is_due: Callable[[Any], bool]) -> 
         s3.delete_bucket_lifecycle(Bucket=bucket)
 
 
-def read_all(s3: Any) -> Held:
+def read_all(s3: Any, buckets: Iterable[str] = BUCKETS) -> Held:
     """Read every version and the parts of every upload. A null version counts only as the current object."""
     held: Held = {}
-    for bucket in BUCKETS:
+    for bucket in buckets:
         for listed in versions(s3, bucket):
             key, version_id = listed["Key"], listed["VersionId"]
             found = _read(s3, {"Bucket": bucket, "Key": key, "VersionId": version_id})

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.api.s3 import kinds
+from tests.api.s3.cross.trash import FilledTrash
 from tests.api.s3.kinds import COLD, FOLDER, Held
 from tests.support import engines, storages, tiers
 from tests.support.databases import Database
@@ -24,7 +25,7 @@ ORIGIN_FILES = {f"{FOLDER}origin/uncopied": b"stays in the origin", "renamed": b
 
 
 class MixedStore:
-    """A server with three backends and an origin.
+    """A server with three backends, an origin and a trash.
 
     `expected` is the content that the server must have. A tool that changes objects on purpose updates it.
     """
@@ -32,7 +33,7 @@ class MixedStore:
     def __init__(self, folder: Path, engine: type[Database] | None, stack: ExitStack, backend: str) -> None:
         self.is_erasure = backend == ERASURE
         self.service = stack.enter_context(storages.running("aws", folder)) if backend == TIERED else None
-        self.folder, self._engine, self._stack = folder, engine, stack
+        self.folder, self.engine, self._stack = folder, engine, stack
         self.database: Database | None = None
         self._databases = 0
         self.server = RunningServer(folder / "data", ("--lifecycle.day_seconds", "1"))
@@ -46,6 +47,7 @@ class MixedStore:
             self.s3.rename_object(Bucket=bucket, Key=f"{FOLDER}origin/copied", RenameSource="renamed")
         kinds.fill(self.s3)
         self.expected: Held = kinds.read_all(self.s3)
+        self.trash = FilledTrash(self.server)
         self._move_disk("data-disk1", "unplugged")
         if self.service:
             tiers.command(self.server, "tier", "flush")
@@ -80,11 +82,11 @@ class MixedStore:
     def use_empty_metadata(self) -> None:
         self._databases += 1
         name = f"metadata{self._databases}"
-        if self._engine is None:
+        if self.engine is None:
             self._set({f"{METADATA_PREFIX}SQLITE_PATH": str(self.server.data_dir / f"{name}.db")})
         else:
             (self.folder / name).mkdir()
-            self.database = self._stack.enter_context(self._engine.running(self.folder / name))
+            self.database = self._stack.enter_context(self.engine.running(self.folder / name))
             self._set(dict(self.database.environ))
 
     def _set(self, variables: dict[str, str]) -> None:
@@ -134,4 +136,5 @@ def check_tool(tool: Tool, folder: Path, *, engine: type[Database] | None = None
         if site.service:
             site.check_rebuild()
         assert kinds.read_all(site.s3) == site.expected
+        site.trash.assert_restores()
         assert "errors 0, orphans 0, young orphans 0" in site.run("fsck")

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.api.s3.cross.site import Tool, check_tool
+from tests.api.s3.cross.site import MixedStore, Tool, check_tool
 from tests.api.s3.cross.tools import TOOLS, export_and_import
+from tests.support.databases import Redis
 
 
 @pytest.mark.parametrize(
@@ -16,3 +17,12 @@ from tests.api.s3.cross.tools import TOOLS, export_and_import
 )
 def test_every_kind_of_object_survives_each_tool_and_the_sweep(tool: Tool, tmp_path: Path) -> None:
     check_tool(tool, tmp_path)
+
+
+@pytest.mark.full
+def test_every_kind_of_object_survives_an_import_into_another_engine(tmp_path: Path) -> None:
+    def move_to_redis(site: MixedStore) -> None:
+        site.engine = Redis
+        export_and_import(site)
+
+    check_tool(move_to_redis, tmp_path)

@@ -8,6 +8,7 @@ from urllib.parse import unquote_plus
 
 from bleepstore.domain.config.reports import OPTIONAL_FIELDS
 from tests.api.s3 import kinds, notified, report_files
+from tests.api.s3.cross import trash
 from tests.api.s3.cross.site import MixedStore, Tool
 from tests.api.s3.kinds import BUCKETS, COLD, CURRENT, FOLDER
 from tests.support import replication
@@ -65,7 +66,7 @@ def backup_and_restore(site: MixedStore) -> None:
 
 
 def move_bucket(site: MixedStore) -> None:
-    for bucket in BUCKETS:
+    for bucket in (*BUCKETS, trash.STORED_IN):
         site.run("move-bucket", bucket, "other")
     sweep(site.server)
     assert blob_files(site.server.data_dir) == set()
@@ -224,7 +225,9 @@ def scrub(site: MixedStore) -> None:
     report = json.loads(site.run("scrub", "--json"))["objects"]
     assert report["findings"] == []
     assert report["uncopied"] == 2
-    assert report["versions_verified"] + 2 == sum(len(kinds.versions(site.s3, bucket)) for bucket in BUCKETS)
+    assert report["versions_verified"] + 2 == sum(
+        len(kinds.versions(site.s3, bucket)) for bucket in (*BUCKETS, trash.STORED_IN)
+    )
 
 
 def inspect(site: MixedStore) -> None:
