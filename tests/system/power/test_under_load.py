@@ -9,27 +9,14 @@ import pytest
 from tests.support import tiers
 from tests.support.origins import Attached, files_in
 from tests.support.servers import RunningServer
+from tests.system.power.cuts import cut_under_load
 from tests.system.power.disks import FILE_SYSTEMS, Kept
-from tests.system.power.gate import nth
 from tests.system.power.load import BUCKET
 from tests.system.power.sites import FOUR_DISKS, ONE_PROCESS, THREE_NODES, Installation
 
 pytestmark = pytest.mark.timeout(1_800)
 
 CUTS = {**dict.fromkeys(ONE_PROCESS, 6), FOUR_DISKS: 8, THREE_NODES: 8, "tiered-cluster": 5}  # on each file system
-WRITES_MIN, CALLS_MAX = 10, 150
-
-
-def cut_under_load(site: Installation) -> None:
-    """Cut at a drawn call of any process, some time after the first writes have been acknowledged."""
-    wanted = site.load.acknowledged + WRITES_MIN
-    site.gate.stop_at(nth(site.dice.randrange(CALLS_MAX), lambda _: site.load.acknowledged >= wanted))
-    with site.load.running(site.servers):
-        try:
-            site.wait(lambda: site.gate.held, "the drawn call")
-        finally:
-            site.kill()
-    site.cut()
 
 
 def assert_serves_its_files(site: Installation) -> None:
