@@ -198,4 +198,4 @@ def test_start_page_lists_each_bucket_once_and_no_trash_as_a_bucket(start_site):
     assert (sorted(first), second) == (created[:PAGE_ROWS], created[PAGE_ROWS:])
     assert client.get(at("bucket-000--trash")).headers["Location"] == "/buckets/bucket-000/trash"
     overview = client.get("/overview").text
-    assert ("In the trash" in overview, "--trash" in overview) == (True, False)
+    assert ("2 B in the trash" in overview, "--trash" in overview) == (True, False)
