@@ -169,7 +169,7 @@ def _about_restore(batch: Batch, progress: Progress) -> Iterator[str]:
     if batch.job.scope is not None and batch.job.scope.creates and not order.target and progress.of("keys"):
         yield (
             f"The settings of {target.name} were deleted with it. It comes back without versioning, encryption or "
-            "rules, and with a policy that admits only root. To share it again, replace that policy."
+            "rules. It blocks public access, and its policy admits only root. To share it again, replace that policy."
         )
     if progress.of(Outcome.RESTORED) and target.versioning is not Versioning.ENABLED and TRASH not in target.documents:
         yield f"The trash of {target.name} is off, so the objects that are overwritten there are lost."

@@ -39,6 +39,7 @@ EXAMPLES = {
     "metadata.raft.urls": URL,
     "observability.audit_targets": json.dumps([{"name": "hook", "type": "webhook", "url": URL}]),
     "notifications.targets": json.dumps([{"name": "hook", "type": "webhook", "url": URL}]),
+    "trash.keep": "7d",
     "server.host": "127.0.0.2",
     "server.tls.cert_file": PEM,
     "server.tls.client_ca_file": PEM,
