@@ -17,7 +17,7 @@ from tests.system.mutants import serve_late_entries
 from tests.system.power.cuts import cut_under_load
 from tests.system.power.disks import Kept
 from tests.system.power.load import BUCKET, Load
-from tests.system.power.sites import FOUR_DISKS, ONE_PROCESS, THREE_NODES, Installation
+from tests.system.power.sites import FOUR_DISKS, THREE_NODES, Installation
 
 pytestmark = pytest.mark.timeout(1_800)
 
@@ -63,8 +63,8 @@ def test_cuts_under_load_lose_no_destroyed_version(tmp_path: Path, setup: str) -
         for _ in range(CUTS[setup]):
             cut_under_load(site)
             site.assert_returns_whole()
-        if setup in ONE_PROCESS:
-            site.stop()  # some engines admit only one process
+        if setup == "rocksdb":
+            site.stop()  # it admits only one process
         site.assert_sound()
 
 

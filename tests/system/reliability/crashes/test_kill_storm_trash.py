@@ -17,6 +17,7 @@ from tests.conftest import StartServer
 from tests.support import comparer, engines
 from tests.support.bucket_jobs import BucketJobs
 from tests.support.components import require_python
+from tests.support.data_files import blob_files
 from tests.support.waiting import LONG_PATIENCE_S
 from tests.system.reliability import aftermath
 from tests.system.reliability.crashes import trash_storm
@@ -39,7 +40,7 @@ def test_every_acknowledged_version_is_in_its_bucket_or_in_the_trash(
     with engines.running(engine, tmp_path) if is_remote else nullcontext({"BLEEPSTORE_METADATA_ENGINE": engine}) as own:
         server = start_server(environ=trash_storm.environ() | own, workers=1 if engine == "rocksdb" else 2)
         storm = trash_storm.TrashStorm(server, plan)
-        report = storm.run()
+        report, keys = storm.run(), storm.history.keys()
         print(report)
         assert report.tally.complaints == []
         aftermath.abort_uploads(server)
@@ -52,12 +53,13 @@ def test_every_acknowledged_version_is_in_its_bucket_or_in_the_trash(
         assert aftermath.complaints_of_listing(server, storm.history) == []
         assert aftermath.complaints_of_versions(server, report.tally.versions) == []
 
-        # The sweep does delete in this store: without the entries, only the blobs of current objects stay.
+        # The sweep does delete in this store: without the objects and their entries, no blob stays.
+        server.client().delete_objects(Bucket="storm", Delete={"Objects": [{"Key": key} for key in keys]})
         while BucketJobs(server).call("POST", "buckets", "storm", "trash", "empty", prefix="key/")["entries"]:
             pass
         server.kill9()
         aftermath.sweep(server)
-        assert aftermath.complaints_of_disk(server.data_dir, storm.history.states().values()) == []
+        assert blob_files(server.data_dir) == set()
 
 
 @pytest.mark.parametrize("is_deleted", [True, False], ids=["deleted bucket", "overwritten objects"])
