@@ -10,7 +10,8 @@ from tests.api.history.workbench import opened
 @pytest.mark.parametrize(
     ("engine", "keys_count"),
     [
-        *((engine, 100) for engine in ("sqlite", "memory")),
+        ("memory", 100),
+        pytest.param("sqlite", 100, marks=pytest.mark.full),
         *(pytest.param(engine, 1_000, marks=pytest.mark.full) for engine in ("sqlite", "redis")),
         pytest.param("raft", 200, marks=pytest.mark.full),
         pytest.param("raft", 1_000, marks=pytest.mark.nightly),

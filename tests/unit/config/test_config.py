@@ -223,6 +223,7 @@ def test_yaml_in_the_documentation_is_a_valid_configuration(tmp_path: Path) -> N
 NO_SETTINGS = ("backup.failed", "metadata.db", "metadata.db.damage", "metadata.db.converted")
 
 
+@pytest.mark.ci
 def test_settings_and_variables_named_in_the_documentation_exist() -> None:
     import re
 

@@ -13,6 +13,8 @@ from bleepstore.healing.pace import BATCH_S, BEAT_EVERY_S, BURST_S, Pace
 from bleepstore.runtime.may_hang import in_parallel
 from tests.unit.healing.rig import Process
 
+pytestmark = pytest.mark.ci
+
 MIB = 1 << 20
 
 

@@ -5,6 +5,8 @@ Everywhere else, imports stand at the top, where a reader finds them and a broke
 
 from __future__ import annotations
 
+import pytest
+
 from tests.unit.project.source import assert_none, deferred_imports, module_name, modules
 
 # Each optional part, with its packages and modules in all layers. The longest match counts.
@@ -89,6 +91,7 @@ def is_at_border(user: str, used: str) -> bool:
     return part_of(used) is not None and (is_entrance or part_of(user) != part_of(used))
 
 
+@pytest.mark.ci
 def test_imports_are_deferred_only_at_borders() -> None:
     deferred = [(module_name(path), name) for path in modules() for name in deferred_imports(path)]
     assert ("bleepstore.s3.pipeline", "bleepstore.s3.access_logs") in deferred  # a LazyModule

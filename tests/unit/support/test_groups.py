@@ -165,6 +165,7 @@ def test_ctrl_c_lets_the_tests_clean_up(tmp_path: Path) -> None:
     assert "== unit" not in done.stdout
 
 
+@pytest.mark.full
 def test_only_the_tests_of_s3_run_against_an_endpoint() -> None:
     done = run("endpoint", "--", "tests/api/iam")
     assert done.returncode == 2

@@ -54,6 +54,7 @@ def test_every_routed_operation_is_either_timed_or_listed_as_left_out() -> None:
     assert routed - timed == set().union(*left_out)
 
 
+@pytest.mark.full
 def test_bleepstore_answers_every_request_of_the_table(caller: Caller) -> None:
     assert not "\n".join(refusals(caller))
 

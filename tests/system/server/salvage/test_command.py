@@ -23,6 +23,8 @@ from tests.support.disks import mount_tmpfs, unmount
 from tests.support.servers import RunningServer, with_own_place
 from tests.system.server.salvage.sample import overwrite, query, report_in
 
+pytestmark = pytest.mark.ci
+
 
 def files_in(data_dir):
     return {each.name: each.read_bytes() for each in data_dir.glob("metadata.db*") if each.suffix != ".damage"}

@@ -20,6 +20,8 @@ from tests.support.cases import for_each
 from tests.support.damage import flip
 from tests.system.server.salvage.sample import PAGE_BYTES, overwrite, pages_by_kind, query, report_in
 
+pytestmark = pytest.mark.ci
+
 # For each kind of row: the start of a line of the report that names it, and then its values.
 NAMED = (
     """SELECT name || '/' || key || ':', sequence, version_id, is_marker, etag, blob, upload_id, attributes, lock, bytes
