@@ -32,8 +32,7 @@ from loadtests.support.measure import Job, run_clients
 from loadtests.support.prepare import Signer
 from loadtests.support.targets import Result, expect, print_all
 from tests.support import comparer
-from tests.support.bucket_jobs import BucketJobs
-from tests.support.commands import administered
+from tests.support.commands import admin_request, administered
 from tests.support.components import require
 from tests.support.destroyers import DESTROYERS, destroy
 from tests.support.process_tree import cpu_s
@@ -56,7 +55,7 @@ def restore(data_dir: Path, objects: int = OBJECTS) -> Iterator[Result]:
     before = None
     for destroyer in DESTROYERS:
         with _filled(data_dir, objects) as server:
-            s3, jobs = server.client(), BucketJobs(server)
+            s3 = server.client()
             before = before or comparer.snapshot(s3, BUCKET)  # every server gets the same objects
             expect(len(before) == objects, "the bucket lacks some objects")
             began_s = time.monotonic()
@@ -64,8 +63,8 @@ def restore(data_dir: Path, objects: int = OBJECTS) -> Iterator[Result]:
             destroyed_s = time.monotonic() - began_s
             os.sync()
             began_s, before_s = time.monotonic(), cpu_s(server.pid)
-            job = jobs.start("trash/restore", BUCKET)
-            while not (job := jobs.status(job))["ended"]:
+            job = admin_request(server, "POST", "buckets", BUCKET, "trash", "restore")
+            while not (job := admin_request(server, "GET", "bucket-jobs", job["id"]))["ended"]:
                 time.sleep(POLL_S)
             took_s, used_s = time.monotonic() - began_s, cpu_s(server.pid) - before_s
             expect(job["counts"]["undeleted"] == objects, f"the restore has missed objects: {job}")
