@@ -2718,12 +2718,13 @@ components:
     EmptiedTrash:
       type: object
       additionalProperties: false
-      required: [entries, size_bytes, before, next]
+      required: [entries, size_bytes, before, next, warnings]
       properties:
         entries: {type: integer, minimum: 0, description: 'How many this request has removed or, in a dry run, would remove.'}
         size_bytes: {type: integer, minimum: 0}
         before: {type: [string, 'null'], format: date-time}
         next: {type: [string, 'null'], description: 'It can be set although `entries` is 0.'}
+        warnings: {type: array, items: {type: string}, description: Where data of these keys may remain.}
 
     ThawedBucket:
       type: object

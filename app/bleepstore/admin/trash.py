@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import dropwhile
 from math import inf
@@ -15,10 +15,11 @@ from bleepstore.admin.fields import Fields
 from bleepstore.core.mode import Effect
 from bleepstore.domain import trash as records
 from bleepstore.domain.dates import exact_time
-from bleepstore.domain.errors import ConditionalRequestConflict, NoSuchBucket
+from bleepstore.domain.errors import AccessDenied, ConditionalRequestConflict, NoSuchBucket
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.names import check_key, is_version_id
 from bleepstore.domain.quotas import LIMIT_MAX
+from bleepstore.domain.types import VersionQuery
 from bleepstore.metadata.base import attempts_at
 from bleepstore.s3.access import denials
 from bleepstore.util.lazy_import import LazyModule
@@ -97,7 +98,8 @@ def empty_trash(bucket: str) -> dict[str, Any]:
     if found.entries and not is_dry_run:
         call().log_options(bucket, f"prefix={selection.prefix}", f"before={before}", f"entries={len(found.entries)}")
     size_bytes = sum(each.row.size_bytes for each in found.entries)
-    return {"entries": len(found.entries), "size_bytes": size_bytes, "before": before, "next": _cursor(found)}
+    result = {"entries": len(found.entries), "size_bytes": size_bytes, "before": before, "next": _cursor(found)}
+    return result | {"warnings": list(_remainders(pair, selection.prefix))}
 
 
 def _set(pair: settings.Pair, fields: Fields) -> None:
@@ -118,6 +120,11 @@ def _set(pair: settings.Pair, fields: Fields) -> None:
         return
     if keep_s < (pair.keep_s or 0):
         call().permissions.require(EMPTY)
+        if _hides_entries(pair):
+            raise AccessDenied(
+                f"Only root can shorten the time, because the trash may hold entries of an earlier bucket named "
+                f"{pair.name}. They are kept for {records.keep_text(pair.keep_s or 0)}."
+            )
         if pair.bucket is not None:
             denials.before_emptying_trash(call().permissions.request, pair.bucket)
     settings.turn_on(store, pair, keep_s, max_bytes)
@@ -133,6 +140,19 @@ def _pair(name: str) -> settings.Pair:
 def _is_visible(pair: settings.Pair) -> bool:
     """The trash of a deleted bucket is root's alone, because the policy that guarded its objects is gone."""
     return pair.bucket is not None or (pair.trash is not None and call().permissions.is_root)
+
+
+def _hides_entries(pair: settings.Pair) -> bool:
+    return not call().permissions.is_root and pair.may_have_earlier(call().store.now_ms())
+
+
+def _remainders(pair: settings.Pair, prefix: str) -> Iterator[str]:
+    """Yield what somebody who erases a prefix must know: where its data may still be."""
+    if _hides_entries(pair):
+        yield f"The trash may hold entries of an earlier bucket named {pair.name}, which only root can remove."
+    query = VersionQuery(pair.name, prefix, limit=1)
+    if prefix and pair.bucket is not None and call().store.metadata.list_versions(query, brief=True).entries:
+        yield "The bucket itself still has objects, old versions or delete markers under this prefix."
 
 
 def _selection(fields: Fields) -> entries.Selection:

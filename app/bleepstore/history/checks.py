@@ -86,7 +86,7 @@ def obstacles(batch: Batch, checked: Progress) -> Iterator[str]:
     yield from gap_obstacles(store, order, batch.source)
     yield from denials(order, checked)
     if order.kind is Kind.RESTORE:
-        yield from _nothing_to_restore(batch, checked)
+        yield from _against_restore(batch, checked)
     limited = {}
     size_bytes = checked.of("size_bytes")
     added = checked.of(Outcome.UNDELETED) + checked.of(Outcome.COPIED)
@@ -154,8 +154,13 @@ def _kept_since_ms(store: Store, bucket: Bucket) -> int | None:
     return max(pair.setting.since_ms, store.now_ms() - pair.keep_s * 1_000)
 
 
-def _nothing_to_restore(batch: Batch, checked: Progress) -> Iterator[str]:
-    order = batch.job.order
+def _against_restore(batch: Batch, checked: Progress) -> Iterator[str]:
+    order, target = batch.job.order, batch.target
+    if checked.of(Outcome.RESTORED) and target.versioning is not Versioning.ENABLED and TRASH not in target.documents:
+        yield (
+            f"The trash of {target.name} is off, so the objects that --overwrite replaces would be lost. Turn it on "
+            f"with `bleepstore admin trash set {target.name} --keep 1d`."
+        )
     if not checked.of("keys"):
         scope = f" under {order.prefix!r}" if order.prefix else ""
         since = "" if order.at_ms is None else f" since {exact_time(order.at_ms)}"
@@ -171,8 +176,6 @@ def _about_restore(batch: Batch, progress: Progress) -> Iterator[str]:
             f"The settings of {target.name} were deleted with it. It comes back without versioning, encryption or "
             "rules. It blocks public access, and its policy admits only root. To share it again, replace that policy."
         )
-    if progress.of(Outcome.RESTORED) and target.versioning is not Versioning.ENABLED and TRASH not in target.documents:
-        yield f"The trash of {target.name} is off, so the objects that are overwritten there are lost."
     if batch.source.name == order.bucket and batch.source.versioning is Versioning.ENABLED:
         yield (
             f"With versioning, ordinary deletes and overwrites put nothing into the trash. To undo those in "

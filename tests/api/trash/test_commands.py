@@ -147,7 +147,7 @@ def test_a_deleted_bucket_comes_back_and_a_namesake_needs_earlier(s3, bucket, tr
     remove_bucket()
     assert "bucket deleted" in trash("status", bucket)[0]
     assert f"{bucket} would be created.\nNothing was changed." in trash("restore", bucket, "--dry-run")[0]
-    assert "Its other settings are gone" in trash("restore", bucket, "--since", damaged)[0]
+    assert "were deleted with it" in trash("restore", bucket, "--since", damaged)[1]
     assert_serves(s3, bucket, GOOD)
     remove_bucket()
     s3.create_bucket(Bucket=bucket)

@@ -151,3 +151,11 @@ def test_entries_count_against_no_quota_but_the_trash_follows_the_buckets(scene)
     done(scene.ask("PUT", "", max_bytes=100))
     scene.put("d", b"0123456789")
     assert "quota" in scene.attempt()["error"]
+
+
+def test_emptying_a_prefix_warns_of_the_versions_that_the_bucket_still_has(scene):
+    scene.lose("erased/k")
+    scene.s3.put_bucket_versioning(Bucket=scene.bucket, VersioningConfiguration={"Status": "Enabled"})
+    scene.lose("hidden/k")
+    warnings = [done(scene.ask("POST", "/empty", prefix=each)).json["warnings"] for each in ("erased/", "hidden/")]
+    assert list(map(len, warnings)) == [0, 1]

@@ -3,7 +3,7 @@
 import pytest
 
 from bleepstore.core.durable_jobs.rounds import Refused
-from bleepstore.core.trash import entries
+from bleepstore.core.trash import entries, settings
 from bleepstore.domain.errors import InvalidBucketState
 from bleepstore.domain.quotas import ROOT_ID
 from bleepstore.domain.trash import trash_name
@@ -143,3 +143,11 @@ def test_a_rewind_warns_of_what_the_trash_lacks(bench):
     bench.now_ms += KEEP_S * 1_000
     with pytest.raises(Refused, match="only since"):
         bench.submit(Kind.REWIND, at_ms=at_ms)
+
+
+def test_it_overwrites_nothing_that_would_be_lost(bench):
+    for body in (b"old", b"precious"):
+        bench.put("k", body)
+    settings.turn_off(bench.store, bench.pair)
+    assert "would be lost" in failure(bench, overwrites=True)
+    assert bodies(bench) == {"k": b"precious"}

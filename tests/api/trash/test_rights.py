@@ -150,7 +150,9 @@ def test_a_deleted_buckets_entries_are_roots_alone(scene):
     assert "Only root" in scene.attempt(user, into=new_name())["error"]
     done(user.s3("PUT", f"/{scene.bucket}"))
     assert scene.entries(user) == []
-    assert done(scene.ask("POST", "/empty", user)).json["entries"] == 0
+    emptied = done(scene.ask("POST", "/empty", user)).json
+    assert (emptied["entries"], "only root" in emptied["warnings"][0]) == (0, True)
+    assert "Only root can shorten" in scene.ask("PUT", "", user, keep="1h").json["message"]
     assert "Only root" in scene.attempt(user, earlier=True)["error"]
     job = scene.attempt(user)
     assert (job["state"], job["examples"], job["counts"]["keys"]) == ("failed", [], 0)

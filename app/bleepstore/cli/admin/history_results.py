@@ -30,7 +30,8 @@ _OTHERS: Final = {
 }
 _REMEDIES: Final = {
     "exists": "To replace the objects that are there by now, add --overwrite.",
-    "was_deleted": "To bring back the keys that are left deleted, give a --since from before their delete markers.",
+    "was_deleted": "To bring back a key that is left deleted, give a --since between its last write and its delete "
+    "marker. `bleepstore admin trash list --json` shows both times as modified.",
     "in_history": "To make the old versions current again, use `bleepstore admin buckets rewind`.",
     "earlier": "To include the entries of earlier buckets, add --earlier.",
 }
@@ -122,7 +123,6 @@ def _after_restore(job: Report, command: CommandLine) -> Iterator[str]:
             yield "To share it, replace its bucket policy."
         else:
             yield f"The bucket {target} was created again, with its trash on and a policy that admits only root."
-            yield "Its other settings are gone. Set them, and then replace its bucket policy."
     elif is_done and not any(counts[each] for each in _CHANGES):
         yield "Nothing was changed."
     if not is_done:

@@ -164,6 +164,8 @@ def _empty(client: AdminClient, options: Options) -> None:
     if not prints_json(dict(total) | {"before": body["before"], "dry_run": options.dry_run}, options):
         sweep = " The space returns with the next sweep." if total["entries"] and not options.dry_run else ""
         print(printable(f"{_removed(total, options)} from the trash of {options.name}.{sweep}"))
+    for warning in page["warnings"]:
+        print(f"warning: {printable(warning)}", file=sys.stderr)
 
 
 def _removed(total: Report, options: Options) -> str:

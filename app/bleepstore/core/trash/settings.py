@@ -67,6 +67,12 @@ class Pair(NamedTuple):
             return None if record is None else record.keep_s
         return _record_for(self.bucket, self.setting, record).keep_s
 
+    def may_have_earlier(self, now_ms: int) -> bool:
+        """Return whether the trash may still hold entries of an earlier bucket of this name."""
+        if self.bucket is None or self.trash is None:
+            return False
+        return max(self.trash.created_ms, now_ms - (self.keep_s or 0) * 1_000) < self.bucket.created_ms
+
 
 def bucket_or_none(metadata: MetadataStore, name: str) -> Bucket | None:
     with suppress(NoSuchBucket):
