@@ -50,7 +50,7 @@ def require_in_use(tier: Tier) -> None:
 
 
 def _ship_and_audit(tier: Tier, timeout_s: float, report: Callable[[str], object], *, forces_checkpoint: bool) -> int:
-    await_shipped = partial(_await_shipped, tier, Shipper(tier), timeout_s)
+    await_shipped = partial(_await_shipped, tier, Shipper(tier), timeout_s, report)
     await_shipped(tier.log.state().lwm)
     if forces_checkpoint or not _can_be_rebuilt(tier, report):
         Compactor(tier, await_shipped).step(forces_checkpoint=True)
@@ -73,9 +73,12 @@ def _can_be_rebuilt(tier: Tier, report: Callable[[str], object]) -> bool:
     return True
 
 
-def _await_shipped(tier: Tier, shipper: Shipper, timeout_s: float, position: int) -> None:
+def _await_shipped(
+    tier: Tier, shipper: Shipper, timeout_s: float, report: Callable[[str], object], position: int
+) -> None:
     """Wait for the server's shipper, or do its work if a single machine has none."""
     until_s = time.monotonic() + timeout_s
+    reported = ""
     while True:
         with tier.hot.lock("shipper") as is_alone:
             if is_alone and not tier.log.is_shared:
@@ -86,6 +89,9 @@ def _await_shipped(tier: Tier, shipper: Shipper, timeout_s: float, position: int
             raise ServiceUnavailable(state.fence)
         if state.hwm >= position and not state.next_timeline:
             return
+        if state.shipping_error not in ("", reported):
+            reported = state.shipping_error
+            report(f"waiting, because shipping fails: {reported}")
         if time.monotonic() > until_s:
             reason = state.shipping_error or "The shipper is still working."
             raise ServiceUnavailable(f"After {timeout_s:g} s, {position - state.hwm} commits are not shipped. {reason}")

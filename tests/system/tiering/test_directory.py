@@ -85,6 +85,9 @@ def test_an_unmounted_disk_is_away_even_across_a_restart(site):
     site.proxy.go_away()
     fill(site, 100_000)
     assert "Is its disk mounted" in problem(site, "shipping fails")
+    waiting, _ = site.run("tier", "flush", "--timeout", "1", code=1).splitlines()
+    assert waiting.startswith("… waiting, because shipping fails")
+    assert "Is its disk mounted" in waiting
     site.server.restart()
     site.put("more", body("more"))
     before = snapshot(site.s3, BUCKET)
