@@ -27,6 +27,7 @@ from bleepstore.tiering.backend import TieredStorage
 from bleepstore.tiering.cold import ColdTier, reason_of
 from bleepstore.tiering.detach import detach
 from bleepstore.tiering.flush import flush, require_in_use
+from bleepstore.tiering.new_directory import start_tier
 from bleepstore.tiering.rebuild import Point
 from bleepstore.tiering.rebuild_steps import rebuild_into
 from bleepstore.tiering.status import read_status
@@ -87,8 +88,17 @@ def _init(invocation: Invocation) -> int:
     directory = TieredStorage.from_config(invocation.config).cold.directory
     if directory is None:
         raise ConfigError("storage.tiered.cold is a storage service, and only a directory needs this command")
-    directory.initialise()
-    print(f"tier init: {directory.path} is ready")
+    try:
+        is_new = start_tier(directory)
+    except S3Error as error:
+        # A failure of the disk has a service's message, and the note "CODE: cause".
+        causes = (note.partition(": ")[2] for note in getattr(error, "__notes__", ()))
+        return print_error(ServiceUnavailable(next(causes, error.message)))
+    if is_new:
+        print(f"tier init: {directory.path} is ready")
+    else:
+        print(f"tier init: {directory.path} already holds a store's cold tier, so nothing was changed")
+        print("If that is another store, choose another directory, or get that store with `bleepstore tier rebuild`.")
     if warning := directory.same_disk_warning():
         print(f"bleepstore: warning: {warning}", file=sys.stderr)
     return OK

@@ -111,6 +111,36 @@ def test_a_new_store_waits_for_tier_init_where_a_disk_may_be_missing(site):
     assert "one failed disk would lose both tiers" in site.run("tier", "init")
     site.server.wait_until_ready()
     site.run("tier", "flush")
+    (site.cold / "notes.txt").touch()
+    assert "already holds a store's cold tier" in site.run("tier", "init")
+
+
+def init(site, path, code=0):
+    environ = tiers.tiered(site.gateway | {DIRECTORY: str(path)})
+    return tiers.command(RunningServer(site.folder / "data", environ=environ), "tier", "init", code=code)
+
+
+@pytest.mark.parametrize("name", ["photo.jpg", "log/syslog", "log", "identity.json"])
+def test_tier_init_refuses_a_directory_with_other_files(site, name):
+    (file := site.folder / "used" / name).parent.mkdir(parents=True)
+    file.touch()
+    before = set(site.folder.glob("used/**"))
+    assert f"has other files, such as {name}." in init(site, site.folder / "used", code=1)
+    assert set(site.folder.glob("used/**")) == before
+
+
+def test_tier_init_ignores_the_files_of_the_disk_and_can_be_repeated(site):
+    for name in ("lost+found", ".snapshot", "@eaDir", "#recycle"):
+        (site.folder / "nas" / name).mkdir(parents=True)
+    for _ in range(2):
+        assert "is ready" in init(site, site.folder / "nas")
+
+
+def test_tier_init_prints_only_the_cause_of_a_failure(site):
+    (file := site.folder / "file").touch()
+    assert init(site, file, code=1) == f"bleepstore: {file}: Not a directory\n"
+    away = site.folder / "away"
+    assert init(site, away / "cold", code=1) == f"bleepstore: {away} does not exist. Is its disk mounted?\n"
 
 
 def test_a_new_store_starts_on_a_mounted_disk_but_never_on_its_replacement(site, mount):

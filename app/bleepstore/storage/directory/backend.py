@@ -61,6 +61,19 @@ class DirectoryStorage(RemoteStorage):
 
         return self._run("get", look)
 
+    def names_in(self, folder: str) -> list[str]:
+        """List a folder that may be missing, even if the directory is no tier. Raises: S3Error.
+
+        The names of subfolders end with a slash.
+        """
+
+        def look() -> list[str]:
+            with suppress(FileNotFoundError), os.scandir(os.path.normpath(f"{self.path}/{folder}")) as entries:
+                return sorted(each.name + "/" * each.is_dir() for each in entries)
+            return []
+
+        return self._run("list", look)
+
     def initialise(self) -> None:
         """Make the directory a cold tier, unless it is one. It is created if its parent exists. Raises: S3Error."""
 
