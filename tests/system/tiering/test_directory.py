@@ -211,6 +211,14 @@ def test_a_backup_is_restored_into_a_new_directory_and_an_export_finds_its_blobs
     tiers.command(replace(copy, data_dir=site.folder / "imported"), "import", str(site.folder / "export"))
 
 
+def test_a_backup_may_not_overlap_the_cold_tier(site):
+    site.start()
+    for place in (site.cold / "backup", site.cold, site.folder):
+        assert "overlaps the store's cold tier" in site.run("backup", str(place), code=2)
+    assert not (site.cold / "backup").exists()
+    site.run("backup", f"{site.cold}-backup")
+
+
 def test_no_library_of_a_storage_service_is_needed(site):
     (hidden := site.folder / "hidden").mkdir()
     for name in ("boto3", "botocore", "google", "azure"):

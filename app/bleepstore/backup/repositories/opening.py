@@ -16,7 +16,10 @@ from bleepstore.config.kinds import ConfigError
 from bleepstore.config.sections.client import ClientCertificate
 from bleepstore.domain.errors import NoSuchBucket
 from bleepstore.metadata.base import MetadataStore
-from bleepstore.util import extras
+from bleepstore.runtime.may_hang import TimeLimit
+from bleepstore.util import extras, mounts
+
+CHECK_MAX_S = 2.0  # a cold tier on a hung mount must not prevent a backup
 
 
 @contextmanager
@@ -86,11 +89,20 @@ def reject_own_bucket(target: Repository, metadata: MetadataStore) -> None:
 
 
 def reject_data_directory(repository: str, config: Config) -> None:
-    """Reject a backup repository that is the store's own data or objects directory. Raises: ConfigError."""
+    """Reject a backup repository that is one of the store's directories, or overlaps its cold tier. Raises: ConfigError."""
     if os.path.realpath(repository) in _own_directories(config):
         raise ConfigError(
             f"{repository} is where the store keeps its data: choose another directory, preferably on another disk"
         )
+    if (cold := config.storage.cold_directory) and "://" not in repository:
+        with suppress(TimeoutError):
+            if TimeLimit(CHECK_MAX_S).call(
+                lambda: mounts.contains(cold, repository) or mounts.contains(repository, cold)
+            ):
+                raise ConfigError(
+                    f"{repository} overlaps the store's cold tier, {cold}: choose another directory, so that neither is "
+                    "inside the other"
+                )
 
 
 def shared_disk_warning(repository: str, config: Config) -> str:
