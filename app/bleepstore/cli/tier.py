@@ -6,9 +6,12 @@ import argparse
 import json
 import logging
 import sys
+from contextlib import suppress
 from datetime import datetime
 from functools import partial
+from typing import Final
 
+from bleepstore import runtime
 from bleepstore.backup.repository import BackupError
 from bleepstore.bootstrap.command_store import exclusive_use, opened
 from bleepstore.bootstrap.destination import NewStore
@@ -18,6 +21,7 @@ from bleepstore.cli.invocation import OK, PROBLEMS, Command, Commands, Invocatio
 from bleepstore.cli.spellings import add_confirm, seconds
 from bleepstore.config.kinds import ConfigError
 from bleepstore.core.mode import Effect
+from bleepstore.domain import past_times
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import S3Error, ServiceUnavailable
 from bleepstore.runtime.data_lock import DataLocked
@@ -33,6 +37,8 @@ from bleepstore.tiering.rebuild_steps import rebuild_into
 from bleepstore.tiering.status import read_status
 from bleepstore.tiering.tier import Tier
 from bleepstore.util.sizes import binary_size
+
+SKEW_MAX_MS: Final = 300_000  # the clock of the server that wrote the tier may have been ahead of this machine's
 
 
 def add_command(commands: Commands, text: str) -> None:
@@ -58,7 +64,7 @@ def add_command(commands: Commands, text: str) -> None:
     )
     parser = add("rebuild", _rebuild, "Recreate the store in an empty directory or cluster, from the cold tier alone.")
     parser.add_argument(
-        "--time", type=_time_ms, metavar="TIME", help="rebuild an earlier state, such as 2026-03-01T14:30:00Z"
+        "--time", type=_time_ms, metavar="TIME", help=f"rebuild an earlier state: {past_times.EXPECTED}"
     )
     parser.add_argument(
         "--read-only", action="store_true", help="make a copy that leaves the cold tier to the server that uses it"
@@ -149,6 +155,7 @@ def _rebuild(invocation: Invocation) -> int:
 
     new = NewStore(config, run_recovery)
     rebuild_into(new, options.time, _report, announce, is_read_only=options.read_only, is_held=not options.confirms)
+    print("tier rebuild: the cold tier has every blob")
     return OK
 
 
@@ -174,12 +181,25 @@ def _used(size_bytes: int, max_bytes: int | None) -> str:
 
 
 def _time_ms(text: str) -> int:
+    now_ms = runtime.now_ms()
     try:
-        moment = datetime.fromisoformat(text.strip())
-        if moment.tzinfo is None:
-            raise ValueError
+        time_ms = _moment_ms(text, now_ms)
     except ValueError:
         raise argparse.ArgumentTypeError(
-            f"expected a time with its zone, such as 2026-03-01T14:30:00Z or 2026-03-01T15:30+01:00, not {text!r}"
+            "expected a time with its zone, such as 2026-03-01T14:30:00Z or 2026-03-01T15:30+01:00, or an age such as "
+            f"2h, not {text!r}"
         ) from None
-    return round(moment.timestamp() * 1_000)
+    if time_ms > now_ms + SKEW_MAX_MS:
+        raise argparse.ArgumentTypeError(
+            f"{text.strip()} is in the future. This machine's time is {exact_time(now_ms)}. For the newest state, leave "
+            "out --time"
+        )
+    return time_ms
+
+
+def _moment_ms(text: str, now_ms: int) -> int:
+    """Accept every ISO 8601 time with a zone, and the forms of `past_times`. Raises: ValueError."""
+    with suppress(ValueError):
+        if (moment := datetime.fromisoformat(text.strip())).tzinfo:
+            return round(moment.timestamp() * 1_000)
+    return past_times.moment_ms(text, now_ms)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from botocore.exceptions import ClientError
@@ -120,6 +120,9 @@ def test_mistakes_of_a_rebuild_are_named(site):
     for flags, code, message in (
         (("--time", "2026-03-01T14:30"), 2, "with its zone"),
         (("--time", "2001-03-01T14:30Z"), 1, "The oldest state"),
+        (("--time", "2001-W09-4T14:30Z"), 1, "The oldest state"),
+        (("--time", "1d12h"), 1, "The oldest state"),
+        (("--time", "2999-03-01T14:30Z"), 2, "is in the future"),
         (("--storage.aws.prefix", "mistyped/"), 1, "Check the bucket and the prefix"),
         (("--storage.aws.bucket", "mistyped"), 1, "NoSuchBucket"),
         (("--read-only", "--storage.local.root_dir", f"{site.server.data_dir}/objects"), 1, "is in use"),
@@ -129,6 +132,15 @@ def test_mistakes_of_a_rebuild_are_named(site):
         assert not (empty.data_dir / "metadata.db").exists()
     oldest = tiers.command(empty, "tier", "rebuild", "--time", "2001-03-01T14:30Z", code=1).split()[-1].rstrip(".")
     assert oldest in tiers.command(empty, "tier", "rebuild", "--time", oldest)
+
+
+@pytest.mark.full
+def test_a_rebuild_takes_an_age_or_the_time_of_a_fast_clock_and_ends_with_its_result(site):
+    site.start()
+    site.settle()
+    for name, time in (("age", "0s"), ("ahead", (datetime.now(UTC) + timedelta(minutes=1)).isoformat())):
+        said = tiers.command(replace(site.server, data_dir=site.folder / name), "tier", "rebuild", "--time", time)
+        assert said.endswith("tier rebuild: the cold tier has every blob\n")
 
 
 @pytest.mark.full
