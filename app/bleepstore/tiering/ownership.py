@@ -159,7 +159,7 @@ class Ownership:
         if token == state.approved_token:
             return
         if reason := self._objection(state, marker, files):
-            self._fence(state, reason, token)
+            self._fence(state, reason, token, is_empty=bool(state.timeline) and marker is None and not files)
 
     def _objection(self, state: State, marker: OwnershipMarker | None, files: Sequence[LogFile]) -> str:
         """Return why this database must not continue the cold tier's history, or "" if it may."""
@@ -182,7 +182,8 @@ class Ownership:
             return "lacks commits that were shipped to it, so it must be an old or incomplete copy"
         return ""
 
-    def _fence(self, state: State, reason: str, token: str) -> NoReturn:
+    def _fence(self, state: State, reason: str, token: str, *, is_empty: bool) -> NoReturn:
+        """`is_empty` says that this store has had a cold tier, and that this one has nothing to rebuild from."""
         if self._log.is_shared:
             who, where, start = "cluster", "on a new, empty cluster", "restart one node"
         else:
@@ -193,6 +194,12 @@ class Ownership:
             f"its evicted objects, stop any other server that uses it, and {start} with --storage.adopt {token}. "
             "Each write to that tier changes this token. If it is outdated, that start prints the new one."
         )
+        if is_empty:
+            fence = (
+                f"{self._cold.address} has none of this store's history. This {who} is read-only. If that tier replaces "
+                f"a lost one, {start} with --storage.adopt {token}, and run `bleepstore tier flush`. Objects that only "
+                f"the lost tier had do not return. {self._cold.advice} if you expected the history there."
+            )
         if fence != state.fence and not self._log.swap(state, fence=fence, token=token):
             raise Overtaken
         raise Fenced(fence)

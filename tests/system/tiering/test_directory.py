@@ -156,7 +156,10 @@ def test_a_new_store_starts_on_a_mounted_disk_but_never_on_its_replacement(site,
     assert not list(site.cold.iterdir())
 
     site.run("tier", "init")
-    tiers.adopt(site.server, tiers.fence_of(site.server))
+    fence = tiers.fence_of(site.server)
+    assert "If that tier replaces a lost one, start once with --storage.adopt" in fence
+    assert "tier rebuild" not in fence
+    tiers.adopt(site.server, fence)
     site.run("tier", "flush")
     site.lose_machine()
     assert_holds(site.s3, BUCKET, before)
