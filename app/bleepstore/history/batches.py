@@ -28,7 +28,6 @@ from bleepstore.domain.errors import AccessDenied, ConditionalRequestConflict, N
 from bleepstore.domain.names import IDENTIFIER_LENGTH, VERSION_TIME_DIGITS, new_version_id
 from bleepstore.domain.object_lock import lock_for_new_object
 from bleepstore.domain.object_records import DELETE, WRITE, ObjectRecord
-from bleepstore.domain.trash import Kept
 from bleepstore.domain.types import (
     NULL_VERSION,
     Bucket,
@@ -263,8 +262,8 @@ class Batch(ABC):
 
     def _read_inline(self, copy: Version) -> Version | None:
         found = self.store.metadata.look_up(copy.bucket, copy.key, copy.version_id, inline=True)
-        if TRASH_OF in found.bucket.documents:
-            return found.version and Kept.of(found.version).as_it_was()
+        if TRASH_OF in found.bucket.documents:  # an entry never changes
+            return found.version and copy._replace(content=found.version.content)
         self._require_source(found.bucket)
         return found.version
 
