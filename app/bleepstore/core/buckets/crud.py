@@ -249,7 +249,7 @@ def is_public(bucket: Bucket) -> bool:
 
 
 def make_ordinary(metadata: MetadataStore, name: str) -> None:
-    """End a bucket's scans, fork or trash, and then let its objects be deleted. Use this only to destroy the whole bucket."""
+    """End a bucket's scans, fork or trash, and let its objects be deleted. Use this only to destroy the whole bucket."""
     documents = metadata.bucket(name).documents
     for kind in (*special_buckets.DOCUMENTS, READ_ONLY):
         if kind in documents:
@@ -259,13 +259,13 @@ def make_ordinary(metadata: MetadataStore, name: str) -> None:
 def list_buckets(store: Store, query: BucketQuery) -> Page[Bucket]:
     """Return a page of buckets. Trashes are left out, so that no client copies or tries to delete them."""
     found: list[Bucket] = []
+    trashes: set[str] | None = None
     while True:
         page = store.metadata.list_buckets(replace(query, limit=query.limit - len(found)))
-        hidden = {each.name for each in page.entries if each.name.endswith(TRASH_SUFFIX)}
-        if hidden:
-            hidden &= set(iterate.names(partial(store.metadata.configured, TRASH_OF), iterate.PAGE_ROWS))
-        found += (each for each in page.entries if each.name not in hidden)
-        if not (hidden and page.is_truncated):
+        if trashes is None and any(each.name.endswith(TRASH_SUFFIX) for each in page.entries):
+            trashes = set(iterate.names(partial(store.metadata.configured, TRASH_OF), iterate.PAGE_ROWS))
+        found += (each for each in page.entries if each.name not in (trashes or ()))
+        if not (trashes and page.is_truncated and len(found) < query.limit):
             return replace(page, entries=tuple(found))
         query = replace(query, after=page.last)
 
