@@ -80,7 +80,7 @@ class AdminAuthenticator:
 def _body(target: str, wire: Wire, authenticated: Authenticated, headers: Headers) -> bytes:
     max_bytes, caller = BODY_MAX_BYTES, authenticated.principal
     if target.startswith("/admin/state"):
-        max_bytes = SEED_MAX_BYTES if caller.is_root and caller.member is None else STATE_MAX_BYTES
+        max_bytes = SEED_MAX_BYTES if caller.is_unrestricted_root else STATE_MAX_BYTES
     try:
         return read_all(RequestPayload(wire, authenticated, headers), max_bytes)
     except MaxMessageLengthExceeded:

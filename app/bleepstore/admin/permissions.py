@@ -50,8 +50,7 @@ class Permissions:
         This is true for the root user, unless the credentials in use are restricted. It is true for every caller if
         access control is disabled.
         """
-        caller = self.request.principal
-        return not self.request.enforces_access or (caller.is_root and caller.member is None)
+        return not self.request.enforces_access or self.request.principal.is_unrestricted_root
 
     def may(self, action: str) -> bool:
         return policy_context.may_administer(self.request, action)

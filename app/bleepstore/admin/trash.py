@@ -12,6 +12,7 @@ import flask
 
 from bleepstore.admin.call import PAGED, Paging, allowed, call
 from bleepstore.admin.fields import Fields
+from bleepstore.core.lookup import find_bucket
 from bleepstore.core.mode import Effect
 from bleepstore.domain import trash as records
 from bleepstore.domain.dates import exact_time
@@ -42,10 +43,7 @@ EMPTY: Final = "admin:EmptyTrash"
 def list_trashes() -> dict[str, Any]:
     paging, metadata = Paging.of(call().query(*PAGED)), call().store.metadata
     names = dropwhile(lambda name: name <= paging.after, settings.names(metadata))
-    pairs = (
-        settings.Pair(name, settings.bucket_or_none(metadata, name), settings.find_trash(metadata, name))
-        for name in names
-    )
+    pairs = (settings.Pair(name, find_bucket(metadata, name), settings.find_trash(metadata, name)) for name in names)
     return paging.page("trashes", filter(_is_visible, pairs), _described, key="bucket")
 
 

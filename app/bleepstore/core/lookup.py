@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from itertools import islice
 from typing import TYPE_CHECKING
 
 from bleepstore.core.hooks import OriginAccess, WriteThrough
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import ORIGIN, READ_ONLY
-from bleepstore.domain.errors import BucketReadOnly, S3NotImplemented
+from bleepstore.domain.errors import BucketReadOnly, NoSuchBucket, S3NotImplemented
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import (
     LOOK_UPS_MAX,
+    MetadataStore,
     MetadataUnavailable as MetadataUnavailable,  # noqa: PLC0414 - for s3
     OutcomeUnknown as OutcomeUnknown,  # noqa: PLC0414 - for s3
 )
@@ -30,6 +32,13 @@ else:
 def bucket(store: Store, name: str) -> Bucket:
     """Return the bucket with this name. Raises: NoSuchBucket."""
     return store.metadata.bucket(name)
+
+
+def find_bucket(metadata: MetadataStore, name: str) -> Bucket | None:
+    """Return the bucket with this name, or None."""
+    with suppress(NoSuchBucket):
+        return metadata.bucket(name)
+    return None
 
 
 def last_seen_bucket(store: Store, name: str) -> Bucket | None:

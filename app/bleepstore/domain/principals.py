@@ -121,6 +121,11 @@ class Principal:
     subject: str = field(default="", compare=False)
 
     @property
+    def is_unrestricted_root(self) -> bool:
+        """Whether this is root, with credentials that no policy limits."""
+        return self.is_root and self.member is None
+
+    @property
     def is_anonymous(self) -> bool:
         return not self.id
 

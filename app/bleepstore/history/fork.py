@@ -74,11 +74,10 @@ class ForkBatch(Batch):
 def planned(store: Store, job: Job, source: Bucket, creator: Principal) -> Bucket:
     """Return the bucket that a job is going to create, without its policy."""
     order = job.order
-    blocked = public_access.PublicAccessBlock(True, True, True, True)
     documents = {
         FORK: Fork(source.name, job.began_ms if order.at_ms is None else order.at_ms, job.id).dump(),
         READ_ONLY: WHY_FROZEN if order.is_read_only else WHY_UNFINISHED,
-        public_access.DOCUMENT: public_access.dump(blocked),
+        public_access.DOCUMENT: public_access.dump(public_access.BLOCKS_ALL),
     }
     documents |= {kind: text for kind, text in source.documents.items() if kind in (encryption.DOCUMENT, SLASHES)}
     bucket = Bucket(0, order.target, creator.id, source.region, job.began_ms, documents=documents)

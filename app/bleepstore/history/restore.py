@@ -13,10 +13,10 @@ from bleepstore.auth.authz.resource import without_policy
 from bleepstore.core.buckets import crud
 from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.core.lifecycle.rules import versions_of
-from bleepstore.core.lookup import refuse_read_only
+from bleepstore.core.lookup import find_bucket, refuse_read_only
 from bleepstore.core.store import Store
 from bleepstore.core.trash.entries import is_spare
-from bleepstore.core.trash.settings import Pair, bucket_or_none
+from bleepstore.core.trash.settings import Pair
 from bleepstore.domain.config import public_access
 from bleepstore.domain.config.names import RECOVERED, TRASH
 from bleepstore.domain.errors import AccessDenied, BucketAlreadyExists, BucketAlreadyOwnedByYou
@@ -34,7 +34,7 @@ from bleepstore.metadata.base import LOOK_UPS_MAX
 from bleepstore.runtime import paced
 from bleepstore.s3.request import S3Request
 
-_BLOCKED: Final = public_access.dump(public_access.PublicAccessBlock(True, True, True, True))
+_BLOCKED: Final = public_access.dump(public_access.BLOCKS_ALL)
 
 
 @dataclass(slots=True)
@@ -54,7 +54,7 @@ def scope_of(request: S3Request, job: Job) -> Scope:
     if pair.trash is None or not record:
         raise Refused(f"The bucket {pair.name} has nothing in a trash.{_hint_at_rewind(pair.bucket)}")
     source_ms = record.created_ms if pair.bucket is None else pair.bucket.created_ms
-    if target := bucket_or_none(metadata, order.target or order.bucket):
+    if target := find_bucket(metadata, order.target or order.bucket):
         return Scope(pair.trash.id, source_ms, target.created_ms, target.owner_id)
     if order.target or order.takes_earlier:
         crud.check_new_name(request.store, order.target or order.bucket)
@@ -206,7 +206,7 @@ class RestoreBatch(Batch):
 def _target(request: S3Request, job: Job, scope: Scope, pair: Pair) -> Bucket:
     """Return the bucket that gets the objects. Create it once writing begins. Until then, its id is 0."""
     store, name = request.store, job.order.target or job.order.bucket
-    found = bucket_or_none(store.metadata, name)
+    found = find_bucket(store.metadata, name)
     if found is None and scope.creates and not (job.state is State.WRITING and job.progress.after):
         record = pair.trash and trash_in(pair.trash)
         assert record
@@ -217,7 +217,7 @@ def _target(request: S3Request, job: Job, scope: Scope, pair: Pair) -> Bucket:
             _create(store, planned, private_policy(name, request.principal), {})
         else:
             _create(store, planned, root_only(name), {TRASH: Setting(record.keep_s, store.now_ms()).dump()})
-        found = bucket_or_none(store.metadata, name)
+        found = find_bucket(store.metadata, name)
     if found is None or (found.created_ms, found.owner_id) != (scope.target_ms, scope.owner_id):
         raise Refused(f"The bucket {name} has been {'deleted' if found is None else 'created'} by somebody else.")
     rules_of(found).require_history_allowed()

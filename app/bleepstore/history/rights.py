@@ -110,7 +110,7 @@ class Rights:
 
 def is_root(request: S3Request) -> bool:
     """Return whether the caller is root without restrictions, as everybody is if the server has no authentication."""
-    return not request.enforces_access or (request.principal.is_root and request.principal.member is None)
+    return not request.enforces_access or request.principal.is_unrestricted_root
 
 
 def private_policy(bucket: str, creator: Principal) -> str:

@@ -122,12 +122,6 @@ def documents_for(store: Store, attachment: Attachment) -> dict[str, str]:
     return documents | {READ_ONLY: WHY_READ_ONLY}
 
 
-def find_bucket(store: Store, name: str) -> Bucket | None:
-    with suppress(NoSuchBucket):
-        return store.metadata.bucket(name)
-    return None
-
-
 def require_attachment(bucket: Bucket) -> Attachment:
     attachment = attachment_of(bucket)
     if attachment is None:

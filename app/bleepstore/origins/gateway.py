@@ -13,6 +13,7 @@ from bleepstore.config.values.origins import ORIGINS_MAX
 from bleepstore.core import iterate, tasks
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket, delete_bucket
 from bleepstore.core.buckets.policy import canned
+from bleepstore.core.lookup import find_bucket
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import ORIGIN, ORIGIN_WRITES
@@ -33,7 +34,6 @@ from bleepstore.domain.types import Bucket, ListQuery, NewBucket
 from bleepstore.metadata.base import OutcomeUnknown, attempts_at
 from bleepstore.origins import commands, marks, status
 from bleepstore.origins.access import origins_of
-from bleepstore.origins.commands import find_bucket
 from bleepstore.origins.exclusions import exclusions
 from bleepstore.origins.gateway_root import STATE, require_root, why_vanished, withhold
 from bleepstore.origins.sources.entry import Entry
@@ -68,7 +68,7 @@ class Gateway:
             status.logging_outage(store, self.settings.name),
             origins_of(store).locks.locked(store, _ROOT, name),
         ):
-            if (bucket := find_bucket(store, name)) is not None:
+            if (bucket := find_bucket(store.metadata, name)) is not None:
                 if (
                     self.has(bucket)
                     and bucket.owner_id == new.owner_id
@@ -203,7 +203,7 @@ class Gateway:
 
     def _attach(self, store: Store, root: Writer, name: str, owner_id: str) -> str:
         """Create the bucket of a folder. Return why it cannot have one, or ""."""
-        bucket = find_bucket(store, name)
+        bucket = find_bucket(store.metadata, name)
         if bucket and self.has(bucket):
             return ""
         if bucket or name in self._attached_otherwise():
@@ -219,7 +219,7 @@ class Gateway:
 
     def _create_defaults(self, store: Store, owner_id: str) -> None:
         for each in self._config.server.default_buckets:
-            if each.name not in self._attached_otherwise() and find_bucket(store, each.name) is None:
+            if each.name not in self._attached_otherwise() and find_bucket(store.metadata, each.name) is None:
                 with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):
                     create_bucket(store, self._spec(each.name, owner_id))
         self._has_defaults = True
@@ -233,7 +233,9 @@ class Gateway:
 
     def _served(self, store: Store) -> set[str]:
         names = iterate.names(partial(store.metadata.configured, ORIGIN), ORIGINS_MAX)
-        return {name for name in runtime.paced(names) if (bucket := find_bucket(store, name)) and self.has(bucket)}
+        return {
+            name for name in runtime.paced(names) if (bucket := find_bucket(store.metadata, name)) and self.has(bucket)
+        }
 
     def _origin_of(self, folder: str) -> str:
         return f"{self.settings.name}/{folder}"

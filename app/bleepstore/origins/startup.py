@@ -17,6 +17,7 @@ from bleepstore.core.buckets.crud import BucketSpec
 from bleepstore.core.buckets.defaults import StartupOrigins
 from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.buckets.policy import canned
+from bleepstore.core.lookup import find_bucket
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.config.origins import Attachment, Copy, attachment_of
@@ -50,7 +51,7 @@ def check(config: Config, store: Store) -> Iterator[str]:
         if origin.writable:
             _check_never_copied(origin, attached)
         in_use |= {origin.name for each in in_use if each.startswith(f"{origin.name}/")}
-        bucket = commands.find_bucket(store, origin.attach_as) if origin.attach_as else None
+        bucket = find_bucket(store.metadata, origin.attach_as) if origin.attach_as else None
         if bucket:
             _check_existing(origin, bucket)
         elif origin.attach_as and store.mode.refusal(Effect.CHANGE):
@@ -115,7 +116,7 @@ def attach_missing(config: Config, store: Store, owner_id: str) -> None:
     """Create the missing buckets. Raises: S3Error."""
     access = {each.name: each.access for each in config.server.default_buckets}
     for name, origin in store.features[StartupOrigins].items():
-        if commands.find_bucket(store, name) is None:
+        if find_bucket(store.metadata, name) is None:
             policy = canned(access[name], name) if access.get(name) else None
             commands.attach(store, BucketSpec(name, owner_id, policy=policy), origin)
 

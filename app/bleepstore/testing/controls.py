@@ -17,6 +17,7 @@ from bleepstore.core.buckets.origin_rules import attached_buckets
 from bleepstore.core.clock.local_clock import LocalClock
 from bleepstore.core.clock.store_clock import StoreClock
 from bleepstore.core.lifecycle.worker import LifecycleRunner
+from bleepstore.core.lookup import find_bucket
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import LIFECYCLE, REPLICATION
 from bleepstore.domain.config.origins import State
@@ -26,7 +27,7 @@ from bleepstore.domain.names import new_op_id
 from bleepstore.domain.types import Removal, Version
 from bleepstore.metadata import properties
 from bleepstore.metadata.features.identities import IdentityEdit
-from bleepstore.origins import commands, status
+from bleepstore.origins import status
 from bleepstore.testing.faults import FaultyPipeline, Injection
 from bleepstore.testing.signatures import AnyDateAuthenticator
 
@@ -87,7 +88,7 @@ class Controls:
             runtime.sleep(INDEX_POLL_S)
 
     def create_bucket(self, name: str) -> None:
-        is_new = commands.find_bucket(self._store, name) is None
+        is_new = find_bucket(self._store.metadata, name) is None
         crud.create_bucket(self._store, crud.BucketSpec(name, root(self._config).id))
         if is_new:
             self._pipeline.created.add(self._store.metadata.bucket(name).id)

@@ -11,9 +11,9 @@ from typing import Any, Final
 from bleepstore import runtime
 from bleepstore.config.kinds import nearest
 from bleepstore.core.hooks import GatewayRoot
+from bleepstore.core.lookup import find_bucket
 from bleepstore.domain import errors
 from bleepstore.domain.errors import S3Error
-from bleepstore.origins.commands import find_bucket
 from bleepstore.s3.outcome import Outcome
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import S3Response
@@ -96,7 +96,7 @@ class FaultyPipeline(Pipeline):
         if incoming.method == "PUT" and self._store.features.get(GatewayRoot) is not None:
             with suppress(S3Error):
                 name = self.parse(incoming)[0].bucket
-                return bool(name and find_bucket(self._store, name) is None)
+                return bool(name and find_bucket(self._store.metadata, name) is None)
         return False
 
     def _fault_for(self, incoming: Incoming, routed: Routed | None) -> Injection | None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
-from contextlib import suppress
 from functools import partial
 from itertools import count
 from typing import Any, Final
@@ -22,8 +21,9 @@ from bleepstore.core import iterate
 from bleepstore.core.buckets import crud, policy, public_access, quotas
 from bleepstore.core.encryption.selection import configuration as own_encryption
 from bleepstore.core.identities import bindings
+from bleepstore.core.lookup import find_bucket
 from bleepstore.domain.config.names import RECOVERED, TRASH_OF
-from bleepstore.domain.errors import InvalidBucketState, NoSuchBucket
+from bleepstore.domain.errors import InvalidBucketState
 from bleepstore.domain.principals import ROOT
 from bleepstore.domain.types import Bucket, BucketQuery
 from bleepstore.runtime import offload_scan, paced
@@ -51,10 +51,8 @@ def destinations(space: Workspace, declared: list[Entry]) -> set[str]:
 
 def _find(space: Workspace, name: str) -> Bucket | None:
     """A trash counts as absent, so an entry with its name fails at its creation, before any of its settings."""
-    with suppress(NoSuchBucket):
-        if TRASH_OF not in (found := space.store.metadata.bucket(name)).documents:
-            return found
-    return None
+    found = find_bucket(space.store.metadata, name)
+    return None if found is None or TRASH_OF in found.documents else found
 
 
 def _names(space: Workspace) -> Iterator[str]:

@@ -11,6 +11,7 @@ from bleepstore.config.state_file.schema import Entry
 from bleepstore.config.values.origins import Origin
 from bleepstore.core.buckets.crud import BucketSpec, create_bucket
 from bleepstore.core.buckets.defaults import StartupOrigins
+from bleepstore.core.lookup import find_bucket
 from bleepstore.domain.config.names import ORIGIN as ATTACHMENT, READ_ONLY
 from bleepstore.domain.config.origins import Attachment, Copy
 from bleepstore.domain.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou
@@ -51,9 +52,9 @@ def _create_in_gateway(space: Workspace, spec: BucketSpec, root: Origin) -> None
     if root.writable:
         with suppress(BucketAlreadyExists, BucketAlreadyOwnedByYou):
             create_bucket(store, spec)
-    if (gateway := store.features.get(Gateway)) and commands.find_bucket(store, spec.name) is None:
+    if (gateway := store.features.get(Gateway)) and find_bucket(store.metadata, spec.name) is None:
         error = gateway.look(store, space.identities.root.id)
-        if commands.find_bucket(store, spec.name) is None:
+        if find_bucket(store.metadata, spec.name) is None:
             raise InvalidState(error or "the gateway has no folder of this name that it can serve")
 
 

@@ -10,6 +10,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from bleepstore.core import iterate
+from bleepstore.core.lookup import find_bucket
 from bleepstore.domain.config.names import TRASH_OF, TRASH_SUFFIX
 from bleepstore.domain.types import Usage
 from bleepstore.metadata.base import MetadataStore
@@ -47,7 +48,7 @@ def read_usage(metadata: MetadataStore, largest: int) -> Usage:
 def trash_limits(metadata: MetadataStore, usage: Usage) -> Iterator[tuple[str, int]]:
     """Yield each bucket that refuses uploads above some size of its trash, with that size. This blocks."""
     for name in islice(usage.trash_bytes, LIMITS_MAX):
-        bucket = settings.bucket_or_none(metadata, name)
+        bucket = find_bucket(metadata, name)
         if bucket is not None and (max_bytes := settings.max_bytes_of(bucket)) is not None:
             yield name, max_bytes
 
@@ -55,6 +56,6 @@ def trash_limits(metadata: MetadataStore, usage: Usage) -> Iterator[tuple[str, i
 def _bucket_of(metadata: MetadataStore, trash: str) -> str:
     """Return the name of the bucket that a trash belongs to. Only a shortened name has to be looked up."""
     name = trash.removesuffix(TRASH_SUFFIX)
-    found = None if records.trash_name(name) == trash else settings.bucket_or_none(metadata, trash)
+    found = None if records.trash_name(name) == trash else find_bucket(metadata, trash)
     record = found and records.trash_in(found)
     return record.bucket if record else name

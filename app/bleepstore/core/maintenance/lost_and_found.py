@@ -146,7 +146,7 @@ def _adopt(
 
 def _bucket(store: Store, owner_id: str) -> str:
     """Return a bucket that only root can use, because the blobs may be any tenant's."""
-    blocked = public_access.dump(public_access.PublicAccessBlock(True, True, True, True))
+    blocked = public_access.dump(public_access.BLOCKS_ALL)
     # No client can write the document RECOVERED, so nobody can prepare a bucket that passes for ours.
     more = {RECOVERED: "fsck --adopt", public_access.DOCUMENT: blocked}
     for number in range(1, BUCKETS_MAX + 1):

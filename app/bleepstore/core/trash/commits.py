@@ -52,7 +52,7 @@ from bleepstore.domain.types import (
     Versioning,
 )
 from bleepstore.metadata.base import RACES_MAX, BlobCondemned, OutcomeUnknown
-from bleepstore.metadata.features.objects import read_each
+from bleepstore.metadata.features.objects import outcome_of, read_each
 from bleepstore.runtime.turns import Turns
 
 CHANGES_AT_ONCE: Final = 250  # each may hold one inline object in memory
@@ -189,9 +189,7 @@ class Trashing:
                 except S3Error as rejection:
                     error = rejection
                 self._withdraw(entries)
-                seen, self._bucket = self._bucket, self._metadata.bucket(self._bucket.name)
-                is_stale = (seen.id, seen.generation) != (self._bucket.id, self._bucket.generation)
-                if not _is_outdated(error, changes, plans, is_stale=is_stale, is_of_entry=bool(failures)):
+                if not _is_outdated(error, changes, plans, is_stale=self._reread(), is_of_entry=bool(failures)):
                     raise error
         raise _contended()
 
@@ -225,15 +223,19 @@ class Trashing:
         if rejected := {at for at, error in errors.items() if not isinstance(error, OutcomeUnknown)}:
             needed = {id(each) for at, each in entries.items() if at not in rejected}
             self._withdraw([entries[at] for at in rejected if id(entries[at]) not in needed])
-        seen = self._bucket
+        is_stale = False
         if errors:
             with suppress(S3Error):  # the other outcomes must not be lost
-                self._bucket = self._metadata.bucket(seen.name)
-        is_stale = (seen.id, seen.generation) != (self._bucket.id, self._bucket.generation)
+                is_stale = self._reread()
         for at, error in errors.items():
             if _is_outdated(error, [changes[at]], [plans[at]], is_stale=is_stale, is_of_entry=at in failures):
                 del outcomes[at]
         return outcomes
+
+    def _reread(self) -> bool:
+        """Read the bucket again, and return whether it has changed."""
+        seen, self._bucket = self._bucket, self._metadata.bucket(self._bucket.name)
+        return (seen.id, seen.generation) != (self._bucket.id, self._bucket.generation)
 
     def _plans(self, changes: Sequence[Change]) -> list[Plan]:
         bucket = self._bucket
@@ -287,9 +289,9 @@ class Trashing:
         for old in metadata.possibly_annotated([old for old, _ in doomed]):
             if metadata.annotations(old, "", "", 1):
                 new, operation = rows.pop(old.sequence)
-                outcomes[old.sequence] = _outcome(partial(metadata.publish_annotated, new, None, operation, old))
+                outcomes[old.sequence] = outcome_of(partial(metadata.publish_annotated, new, None, operation, old))
         if len(rows) == 1:  # it can share a commit with other requests
-            outcomes |= {at: _outcome(partial(metadata.publish, new, None, id_)) for at, (new, id_) in rows.items()}
+            outcomes |= {at: outcome_of(partial(metadata.publish, new, None, id_)) for at, (new, id_) in rows.items()}
         elif rows:
             outcomes |= zip(rows, metadata.publish_each(list(rows.values())), strict=True)
         return {old.sequence: _row_of(trash, old, outcomes[old.sequence]) for old, _ in doomed}
@@ -352,13 +354,6 @@ def _row_of(trash: Bucket, old: Version, outcome: Published | S3Error) -> Versio
     if isinstance(outcome, S3Error):
         return _unkept(outcome)
     return old._replace(bucket=trash.name, version_id=outcome.version_id)
-
-
-def _outcome(publish: Callable[[], Published]) -> Published | S3Error:
-    try:
-        return publish()
-    except S3Error as error:
-        return error
 
 
 def _unkept(error: S3Error) -> S3Error:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from functools import partial
 from math import inf
 from typing import Final, NamedTuple
 
@@ -43,11 +44,12 @@ def listed(store: Store, pair: Pair, selection: Selection, limit: int) -> Found:
     """Return the next entries: keys ascending, the last removal first. A page can be empty although more follow."""
     found, last = _select(store.metadata, pair, selection, limit)
     # A spare entry stays spare when its version is lost later, so only the version's newest entry counts.
-    by_version = {(each.row.key, each.entry.version_id, each.rank): each for each in reversed(found)}
-    real = list(reversed(by_version.values()))
-    spare = read_each(store.metadata, lambda each: is_spare(store.metadata, pair.bucket, each), real)
-    order = {each.row.sequence for each, is_left_out in zip(real, spare, strict=True) if not is_left_out}
-    return Found([each for each in found if each.row.sequence in order], last)
+    by_version: dict[object, Kept] = {}
+    for each in found:
+        by_version.setdefault((each.row.key, each.entry.version_id, each.rank), each)
+    newest = list(by_version.values())
+    spare = read_each(store.metadata, partial(is_spare, store.metadata, pair.bucket), newest)
+    return Found([each for each, is_left_out in zip(newest, spare, strict=True) if not is_left_out], last)
 
 
 def empty(

@@ -9,9 +9,10 @@ from typing import Final
 from bleepstore.core.feed.describe import op_id
 from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS
 from bleepstore.core.lifecycle.rules import LifecycleReport
+from bleepstore.core.lookup import find_bucket
 from bleepstore.core.store import Store
 from bleepstore.core.trash import entries
-from bleepstore.core.trash.settings import Pair, bucket_or_none
+from bleepstore.core.trash.settings import Pair
 from bleepstore.domain.config.names import TRASH
 from bleepstore.domain.errors import BucketNotEmpty
 from bleepstore.domain.trash import trash_in
@@ -62,7 +63,7 @@ def expire(store: Store, trash: Bucket, date_ms: int, cursor: int, report: Lifec
 
 
 def _delete_unless_on(store: Store, trash: Bucket, name: str) -> None:
-    if Pair(name, bucket_or_none(store.metadata, name), trash).setting is None:
+    if Pair(name, find_bucket(store.metadata, name), trash).setting is None:
         with suppress(BucketNotEmpty):
             store.metadata.delete_bucket(trash.name, op_id(store, trash, operation=TRASH), store.now_ms())
 

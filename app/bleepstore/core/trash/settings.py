@@ -13,6 +13,7 @@ from bleepstore.auth.authz.resource import POLICY_DOCUMENT
 from bleepstore.core import iterate
 from bleepstore.core.feed.describe import op_id
 from bleepstore.core.hooks import NodeUpgrades
+from bleepstore.core.lookup import find_bucket
 from bleepstore.core.store import Store
 from bleepstore.domain import quotas
 from bleepstore.domain.config import public_access
@@ -48,7 +49,7 @@ class Pair(NamedTuple):
     @classmethod
     def find(cls, metadata: MetadataStore, name: str) -> Pair:
         """Raises: NoSuchBucket if neither exists; InvalidBucketState for the name of a trash itself."""
-        found = cls(name, bucket_or_none(metadata, name), find_trash(metadata, name))
+        found = cls(name, find_bucket(metadata, name), find_trash(metadata, name))
         if found.bucket is not None:
             rules_of(found.bucket).require_configurable()
         elif found.trash is None:
@@ -74,22 +75,16 @@ class Pair(NamedTuple):
         return max(self.trash.created_ms, now_ms - (self.keep_s or 0) * 1_000) < self.bucket.created_ms
 
 
-def bucket_or_none(metadata: MetadataStore, name: str) -> Bucket | None:
-    with suppress(NoSuchBucket):
-        return metadata.bucket(name)
-    return None
-
-
 def find_trash(metadata: MetadataStore, name: str) -> Bucket | None:
     """Return the trash of the bucket with this name, if it has one."""
-    found = bucket_or_none(metadata, trash_name(name))
+    found = find_bucket(metadata, trash_name(name))
     return found if found is not None and TRASH_OF in found.documents else None
 
 
 def names(metadata: MetadataStore) -> Iterator[str]:
     """Yield, in order, the names of the buckets whose trash is on or still exists. They may have been deleted."""
     trashes = iterate.names(partial(metadata.configured, TRASH_OF), BUCKETS_PAGE)
-    found = filter(None, (bucket_or_none(metadata, each) for each in trashes))
+    found = filter(None, (find_bucket(metadata, each) for each in trashes))
     of_trashes = sorted(record.bucket for record in map(trash_in, found) if record)
     turned_on = iterate.names(partial(metadata.configured, TRASH), BUCKETS_PAGE)
     return (name for name, _ in groupby(heapq.merge(of_trashes, turned_on)))
@@ -122,7 +117,7 @@ def turn_off(store: Store, pair: Pair) -> None:
 def note_gap(store: Store, name: str, until_ms: int) -> None:
     """Record that the trash may lack versions that were lost up to this time, so that a rewind warns of it."""
     for _ in attempts_at("the bucket"):
-        bucket = bucket_or_none(store.metadata, name)
+        bucket = find_bucket(store.metadata, name)
         if bucket is None or (setting := setting_of(bucket)) is None or setting.since_ms >= until_ms:
             return
         with suppress(ConditionalRequestConflict, NoSuchBucket):
@@ -163,7 +158,7 @@ def require_room(store: Store, bucket: Bucket) -> None:
 def _require_possible(store: Store, name: str) -> None:
     if not store.features[NodeUpgrades].know_trash():
         raise ServiceUnavailable("A bucket can have a trash once all nodes of the cluster have been upgraded.")
-    if (found := bucket_or_none(store.metadata, trash_name(name))) is not None:
+    if (found := find_bucket(store.metadata, trash_name(name))) is not None:
         _record_in(found, name)
 
 
@@ -189,7 +184,7 @@ def _change_record(store: Store, name: str, first: Trash | None, edit: Callable[
     """Edit the record of a bucket's trash, and return that trash. If it does not exist, create it with `first`."""
     metadata = store.metadata
     for _ in attempts_at("the trash"):
-        trash = bucket_or_none(metadata, trash_name(name))
+        trash = find_bucket(metadata, trash_name(name))
         with suppress(BucketAlreadyExists, BucketAlreadyOwnedByYou, ConditionalRequestConflict):
             if trash is None:
                 return _create(store, name, first)
@@ -210,7 +205,7 @@ def _create(store: Store, name: str, record: Trash | None) -> Bucket:
         TRASH_OF: record.dump(),
         READ_ONLY: WHY_READ_ONLY,
         POLICY_DOCUMENT: root_only(own),
-        public_access.DOCUMENT: public_access.dump(public_access.PublicAccessBlock(True, True, True, True)),
+        public_access.DOCUMENT: public_access.dump(public_access.BLOCKS_ALL),
     }
     new = NewBucket(own, quotas.ROOT_ID, record.region, store.now_ms(), documents, Versioning.ENABLED)
     return store.metadata.create_bucket(new, op_id(store, new, operation=TRASH))

@@ -33,6 +33,7 @@ SWITCHES: Final = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "
 _NOTHING: Final = PublicAccessBlock()
 # MinIO accepts ACLs and ignores them, so an application may send `public-read` with objects that must stay private.
 AS_IN_MINIO: Final = PublicAccessBlock(ignores_public_acls=True)
+BLOCKS_ALL: Final = PublicAccessBlock(True, True, True, True)
 
 
 def block_of(documents: Mapping[str, str]) -> PublicAccessBlock:

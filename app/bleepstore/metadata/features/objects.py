@@ -228,13 +228,14 @@ def read_each[S, T](metadata: ObjectMethods, read: Callable[[S], T], subjects: S
     return [read(each) for each in runtime.paced(subjects)]
 
 
+def outcome_of[T](write: Callable[[], T]) -> T | S3Error:
+    """Return the result of a write, or its S3 error."""
+    try:
+        return write()
+    except S3Error as error:
+        return error
+
+
 def _outcomes[T](writes: Sequence[Callable[[], T]], concurrent_max: int) -> list[T | S3Error]:
     """Run writes concurrently, and return the result or the S3 error of each."""
-
-    def outcome(write: Callable[[], T]) -> T | S3Error:
-        try:
-            return write()
-        except S3Error as error:
-            return error
-
-    return runtime.gather([partial(outcome, write) for write in writes], concurrent_max)
+    return runtime.gather([partial(outcome_of, write) for write in writes], concurrent_max)

@@ -37,7 +37,7 @@ def before_deleting_objects(request: S3Request, bucket: Bucket) -> None:
 
 def before_emptying_trash(request: S3Request, bucket: Bucket, keys: Iterable[str] | None = None) -> None:
     """Without `keys`, all of the trash's count. Unrestricted root is exempt, because nobody else may be able to."""
-    if not _is_root(request):
+    if not request.principal.is_unrestricted_root:
         chosen = None if keys is None else list(keys)
         for action in ("s3:DeleteObject", "s3:DeleteObjectVersion"):
             _require_for_all(
@@ -47,20 +47,16 @@ def before_emptying_trash(request: S3Request, bucket: Bucket, keys: Iterable[str
 
 def before_listing_trash(request: S3Request, bucket: Bucket, prefix: str) -> None:
     """Unrestricted root is exempt, because it can list the trash through S3."""
-    if not _is_root(request):
+    if not request.principal.is_unrestricted_root:
         for action in ("s3:ListBucket", "s3:ListBucketVersions"):
             _require(request, bucket, action, values={"s3:prefix": (prefix,)})
 
 
 def before_making_writable(request: S3Request, bucket: Bucket) -> None:
     """Unrestricted root is exempt, because it could remove the bucket's policy and put it back."""
-    if not _is_root(request):
+    if not request.principal.is_unrestricted_root:
         _require(request, bucket, "s3:PutBucketPolicy")
         before_deleting_bucket(request, bucket)
-
-
-def _is_root(request: S3Request) -> bool:
-    return request.principal.is_root and request.principal.member is None
 
 
 def _keys(request: S3Request, name: str) -> Iterator[str]:
