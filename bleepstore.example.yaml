@@ -338,6 +338,12 @@ select:
   memory_bytes: 1073741824      # memory limit of one query
   timeout_s: 600                # time limit of one query, in seconds
 
+# The tokens and credentials of the Iceberg catalogue. See docs/connect/iceberg.md.
+iceberg:
+  plain_tokens: false           # accept requests for tokens, which carry a secret key, without TLS and from other
+                                # machines
+  session_seconds: 3600         # longest life of a table's credentials; a token lasts three quarters of it
+
 # Metrics, health checks, traces and the audit log. See docs/operate/monitoring.md.
 observability:
   metrics: true                 # collect metrics and serve /metrics

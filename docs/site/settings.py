@@ -52,6 +52,7 @@ SECTIONS = {
     "notifications": ("The targets of bucket notifications", "tasks/targets.md"),
     "queue": ("The event queue and its broker", "tasks/queue.md"),
     "select": ("The limits of S3 Select", "connect/select.md"),
+    "iceberg": ("The tokens and credentials of the Iceberg catalogue", "connect/iceberg.md"),
     "observability": ("Metrics, health checks, traces and the audit log", "operate/monitoring.md"),
     "client": ("The certificate for outgoing connections", "operate/client-certificates.md"),
     "backup": ("Scheduled backups and safety copies", "tasks/backups.md"),

@@ -11,6 +11,7 @@ from typing import Final
 from bleepstore.admin.errors import PayloadTooLarge, Unauthorized, WrongToken
 from bleepstore.admin.server import Server
 from bleepstore.auth import payload_mode
+from bleepstore.auth.bearer import is_bearer
 from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.auth.public_secret import PublicSecret
@@ -21,7 +22,6 @@ from bleepstore.domain.principals import Principal
 from bleepstore.s3.parsing.body import RequestPayload, Wire, read_all
 from bleepstore.s3.parsing.unhashed_body import UnhashedBodies
 from bleepstore.s3.request import Headers
-from bleepstore.s3.routing.service_paths import is_bearer
 
 SERVICES: Final = ("s3", "bleepstore")  # the service names that a signature's scope may use
 BODY_MAX_BYTES: Final = 256 << 10

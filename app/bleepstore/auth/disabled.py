@@ -35,6 +35,8 @@ class DisabledAuthenticator:
     def authenticate_for(
         self, _services: Collection[str], method: str, raw_path: str, raw_query: str, headers: Mapping[str, str]
     ) -> Authenticated:
+        if headers.get(HEADER, "").endswith("="):  # a hash in base64, as Iceberg's clients send it
+            headers = {}
         return self.authenticate(method, raw_path, raw_query, headers)
 
     def authenticate_form(self, fields: Mapping[str, str]) -> Principal:

@@ -10,13 +10,15 @@ from __future__ import annotations
 
 import hmac
 import math
+import re
 import secrets
 import time
+from binascii import a2b_base64
 from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import copy
 from functools import lru_cache
 
-from bleepstore.auth import payload_mode
+from bleepstore.auth import bearer, payload_mode
 from bleepstore.auth.canonical import (
     SERVICE,
     canonical_path,
@@ -53,6 +55,7 @@ from bleepstore.domain.errors import (
     InvalidRequest,
     InvalidToken,
     S3Error,
+    SignatureDoesNotMatch,
 )
 from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.util.frozen import new_tuple
@@ -190,9 +193,12 @@ class Authenticator:
         """Authenticate a request to an API other than S3.
 
         This works like `authenticate`, except that the request must be signed in the Authorization header. The
-        credential scope must name one of `services`, and may name any region.
+        credential scope must name one of `services`, and may name any region. `services` may also have `bearer.TOKENS`
+        or `bearer.NO_CALLER`.
         """
-        authorization = headers.get("authorization")
+        authorization = None if bearer.NO_CALLER in services else headers.get("authorization")
+        if authorization is not None and bearer.TOKENS in services and bearer.is_bearer(authorization):
+            return Authenticated(bearer.verify(authorization, self._find_session, self._now_s()), payload_mode.UNSIGNED)
         if authorization is not None and SERVICE in services:
             known = self._authenticate_known(method, raw_path, raw_query, headers, authorization, "")
             if known is not None and known.seed is None:
@@ -204,7 +210,18 @@ class Authenticator:
             raise self._missing_hash_error(authorization, headers, query, services)
         claim = header_claim(authorization, headers, query, "", self._now_s(), services)
         _check_signed(headers, claim.signed)
-        credential, _ = self._verify(method, raw_path, headers, claim, None, session_token(headers, query))
+        if re.fullmatch(
+            "[A-Za-z0-9+/]{43}=", claim.payload_hash
+        ):  # Iceberg's clients send this form, and sign the usual one
+            claim = claim._replace(payload_hash=a2b_base64(claim.payload_hash).hex())
+        token = session_token(headers, query)
+        try:
+            credential, _ = self._verify(method, raw_path, headers, claim, None, token)
+        except SignatureDoesNotMatch:
+            if "%" not in raw_path:
+                raise
+            # For services other than S3, SDKs encode the encoded path again.
+            credential, _ = self._verify(method, raw_path.replace("%", "%25"), headers, claim, None, token)
         return Authenticated(credential.principal, read_mode(claim.payload_hash))
 
     def _missing_hash_error(

@@ -1,14 +1,17 @@
-"""Detects requests for the other APIs on the S3 port: AWS IAM and STS, and MinIO's admin API.
+"""Detects requests for the other APIs on the S3 port: AWS IAM and STS, MinIO's admin API and Iceberg's catalogue.
 
 The code of each API is imported on its first request.
 """
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
+from bleepstore.domain.names import bucket_of_host
 from bleepstore.s3.routing.routed import Api, Incoming
-from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS
+from bleepstore.s3.routing.service_paths import ICEBERG_PREFIX, MINIO_ADMIN_PATHS
 from bleepstore.util.lazy_import import LazyModule
 
 _FORM: Final = "application/x-www-form-urlencoded"
@@ -34,7 +37,15 @@ def _is_for_minio_admin(incoming: Incoming) -> bool:
     return "//s3/aws4_request" in (incoming.headers.get("authorization") or "")
 
 
-APIS: Final = (
-    Api("IAM", _is_for_iam, LazyModule("bleepstore.iam.wire")),
-    Api("MinioAdmin", _is_for_minio_admin, LazyModule("bleepstore.admin.minio.api")),
-)
+def _is_for_iceberg(domains: Sequence[str], incoming: Incoming) -> bool:
+    if not incoming.raw_target.startswith(ICEBERG_PREFIX) or incoming.method == "OPTIONS":
+        return False
+    return bucket_of_host(incoming.headers.get("host") or "", domains) is None
+
+
+def apis(domains: Sequence[str]) -> tuple[Api, ...]:
+    return (
+        Api("IAM", _is_for_iam, LazyModule("bleepstore.iam.wire")),
+        Api("MinioAdmin", _is_for_minio_admin, LazyModule("bleepstore.admin.minio.api")),
+        Api("Iceberg", partial(_is_for_iceberg, domains), LazyModule("bleepstore.iceberg.wire")),
+    )

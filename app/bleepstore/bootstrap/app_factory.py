@@ -14,7 +14,7 @@ from bleepstore.auth.disabled import DisabledAuthenticator
 from bleepstore.auth.sigv2 import DualVersionAuthenticator
 from bleepstore.auth.sigv4 import Authenticator
 from bleepstore.bootstrap import extensions
-from bleepstore.bootstrap.api_dispatch import APIS
+from bleepstore.bootstrap.api_dispatch import apis
 from bleepstore.bootstrap.monitoring import health_checks
 from bleepstore.bootstrap.request_logging import request_recorder
 from bleepstore.bootstrap.store_factory import build_store, credentials, if_enabled, root
@@ -93,6 +93,7 @@ def assemble_app(
         cors_origins=config.server.cors_origins,
     )
     pipeline = _pipeline(config, store, metrics, settings, record, make_pipeline)
+    store.features.provide(pipeline, Pipeline)
     websites = None
     if config.server.website_domain or config.server.website_bind:
         from bleepstore.s3.web.website import Websites
@@ -229,7 +230,7 @@ def _pipeline(
         settings,
         record,
         None if metrics is None else metrics.requests,
-        APIS,
+        apis(settings.domains),
         requests,
         failures,
     )

@@ -32,6 +32,7 @@ from bleepstore.config.sections.auth import Auth
 from bleepstore.config.sections.backup import Backup
 from bleepstore.config.sections.client import NO_CERTIFICATE, ClientCertificate
 from bleepstore.config.sections.cluster import Cluster, Erasure
+from bleepstore.config.sections.iceberg import Iceberg
 from bleepstore.config.sections.metadata import Cosmos, DynamoDb, Firestore, LocalLines, Postgres, Raft, Redis, RocksDb
 from bleepstore.config.sections.notifications import Notifications, Targets
 from bleepstore.config.sections.queue import Queue
@@ -339,6 +340,7 @@ class Config:
     notifications: Notifications = Notifications()
     queue: Queue = Queue()
     select: Select = Select()
+    iceberg: Iceberg = Iceberg()
     observability: Observability = Observability()
     # Not a setting. Relative data paths that were resolved against a directory other than the configuration file's. The
     # server logs a warning about them at startup.

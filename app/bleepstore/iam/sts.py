@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
+from bleepstore.core.identities.issuing import SessionSpec, origin_of
 from bleepstore.domain.errors import AccessDenied, S3Error
 from bleepstore.domain.identities import SESSION_ARN_PREFIX, Role
 from bleepstore.domain.identity_errors import InvalidIdentityToken, ValidationError
@@ -20,9 +21,7 @@ from bleepstore.iam.call import Call
 from bleepstore.iam.sts_sessions import (
     DAY_S,
     HOUR_S,
-    SessionSpec,
     issue,
-    origin_of,
     read_duration,
     read_limits,
     read_session,
@@ -150,7 +149,7 @@ def assume_role(call: Call) -> str:
     is_chained = previous is not None and bool(previous.role)
     spec = SessionSpec(
         read_duration(call, HOUR_S, HOUR_S if is_chained else role.session_max_s),
-        origin_of(call),
+        origin_of(call.identities, call.principal),
         role=role,
         name=name,
         limits=read_limits(call),

@@ -3,23 +3,21 @@
 from __future__ import annotations
 
 import json
-import logging
 import time
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
 from typing import Any, Final, NamedTuple
 
 from bleepstore.auth.canonical import query_pairs
 from bleepstore.auth.sigv4 import session_token
 from bleepstore.core import last_use
-from bleepstore.core.identities import sessions
+from bleepstore.core.identities import issuing, sessions
 from bleepstore.core.identities.attachments import checked
 from bleepstore.core.identities.directory import tag_values
+from bleepstore.core.identities.issuing import SessionSpec
 from bleepstore.core.identities.policies import policy_by_arn
-from bleepstore.core.identities.sessions import Session, Ties
+from bleepstore.core.identities.sessions import Session
 from bleepstore.domain.dates import iso_date
 from bleepstore.domain.errors import AccessDenied
-from bleepstore.domain.identities import Role
 from bleepstore.domain.identity_errors import ValidationError
 from bleepstore.domain.principals import Origin, PolicyLimits, role_subject
 from bleepstore.domain.types import Tags
@@ -36,28 +34,6 @@ _TAGS_CLAIM: Final = "https://aws.amazon.com/tags"
 _FLAT_TAG: Final = f"{_TAGS_CLAIM}/principal_tags/"
 _FLAT_TRANSITIVE: Final = f"{_TAGS_CLAIM}/transitive_tag_keys"
 
-_log = logging.getLogger("bleepstore.identities")
-
-
-@dataclass(frozen=True, slots=True)
-class SessionSpec:
-    """The specification of an STS session that is about to be issued. Most fields match those of `Session`.
-
-    `limits` holds the session policies. `origin` describes the caller's credentials. The session inherits the policies
-    that restrict those credentials, and cannot outlive them.
-    """
-
-    duration_s: int
-    origin: Origin = Origin()
-    user: str = ""
-    role: Role | None = None
-    name: str = ""
-    policies: tuple[str, ...] = ()
-    limits: PolicyLimits = ()
-    values: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    transitive: Tags = ()
-    may_call_iam: bool = True
-
 
 def issue(call: Call, spec: SessionSpec, by: str = "") -> str:
     """Issue temporary credentials, log the event and return the credentials as XML.
@@ -67,60 +43,17 @@ def issue(call: Call, spec: SessionSpec, by: str = "") -> str:
     """
     if call.get("SerialNumber") or call.get("TokenCode"):
         raise AccessDenied("MultiFactorAuthentication failed: no user of this server has an MFA device.")
-    if spec.user and call.principal.subject:
-        spec = replace(spec, values={**spec.values, sessions.SUBJECT: (call.principal.subject,)})
-    session = _session(spec, int(time.time()))
-    credentials = sessions.issue(call.identities.key, session, metadata=call.identities.metadata)
+    session, actor = issuing.session_of(spec, call.principal, int(time.time())), call.by
+    credentials = issuing.grant(
+        call.request.store, session, call.parameters["Action"], actor._replace(name=by or actor.name)
+    )
     if spec.role is not None:
         last_use.note(call.request.store, role_subject(spec.role.name, spec.role.id), "sts")
-    fields = {
-        "action": call.parameters["Action"],
-        "target": f"role/{session.role}/{spec.name}" if spec.role else f"user/{spec.name or spec.user}",
-        "principal": by or call.by.name,
-        "access_key": call.by.access_key,
-        "session_access_key": credentials.access_key,
-        "remote_address": call.by.remote_address,
-        "request_id": call.by.request_id,
-    }
-    _log.info("session.issued", extra=fields)
-    if (audit := call.request.store.audit) is not None:
-        audit.event(event="session.issued", **fields)
     return (
         f"<Credentials>{element('AccessKeyId', credentials.access_key)}"
         f"{element('SecretAccessKey', credentials.secret_key)}"
         f"{element('SessionToken', credentials.token)}"
         f"{element('Expiration', iso_date(credentials.until_s * 1000))}</Credentials>"
-    )
-
-
-def _session(spec: SessionSpec, now_s: int) -> Session:
-    origin, role = spec.origin, spec.role
-    until_s, expires_ms = now_s + spec.duration_s, origin.expires_ms
-    if expires_ms is not None:
-        until_s = min(until_s, expires_ms // 1000)
-    if spec.user and spec.may_call_iam:
-        expires_ms = until_s * 1000  # otherwise the session could create a permanent key for its user
-    limits = (*origin.packed_limits, *spec.limits)
-    ties = Ties(
-        user=origin.user,
-        user_id=origin.user_id,
-        revocation=origin.revocation,
-        expires_ms=expires_ms,
-        may_call_iam=spec.may_call_iam,
-        role_id="" if role is None else role.id,
-        inherited=len(limits if spec.user else origin.packed_limits),
-    )
-    return Session(
-        until_s=until_s,
-        issued_s=now_s,
-        user=spec.user,
-        role="" if role is None else role.name,
-        name=spec.name,
-        policies=spec.policies,
-        limits=limits,
-        values=spec.values,
-        transitive=spec.transitive,
-        ties=ties,
     )
 
 
@@ -139,7 +72,7 @@ def require_user(call: Call) -> Origin:
         raise AccessDenied
     if read_session(call) is not None:
         raise AccessDenied(f"Cannot call {call.parameters['Action']} with session credentials")
-    return origin_of(call)
+    return issuing.origin_of(call.identities, call.principal)
 
 
 def reject_federated(call: Call) -> None:
@@ -150,17 +83,6 @@ def reject_federated(call: Call) -> None:
     session = read_session(call)
     if session is not None and session.user and session.name:
         raise AccessDenied(f"Cannot call {call.parameters['Action']} with credentials from GetFederationToken")
-
-
-def origin_of(call: Call) -> Origin:
-    """Return the user behind the caller's credentials, and the restrictions that a new session would inherit.
-
-    Both were determined when the request was authenticated.
-    """
-    caller = call.principal
-    if caller.member is None and not caller.origin.user:  # an access key from the server configuration
-        return call.identities.origin_of(caller.name) or caller.origin
-    return caller.origin
 
 
 def read_session(call: Call) -> Session | None:

@@ -13,7 +13,7 @@ from collections.abc import Set as AbstractSet
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Headers
 from bleepstore.s3.routing.routed import Routed
-from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS, SERVICE_PATHS, SERVICE_PREFIX
+from bleepstore.s3.routing.service_paths import API_PATHS, SERVICE_PATHS, SERVICE_PREFIX
 
 # The frequent data operations. Their request heads are cached, and they keep the fast path beside hooks for others.
 HOT_OPERATIONS = frozenset(
@@ -58,9 +58,9 @@ class FastPath:
         return routed.rule.operation not in _WATCH_THEIR_CLIENT
 
     def takes_unrouted(self, raw_target: str, headers: Headers) -> bool:
-        """Like `takes`, for ListBuckets, IAM, STS and MinIO's admin API. The pipeline routes these itself."""
+        """Like `takes`, for ListBuckets, IAM, STS, Iceberg and MinIO's admin API. The pipeline routes these itself."""
         return (
-            (raw_target == "/" or raw_target.startswith(MINIO_ADMIN_PATHS))
+            (raw_target == "/" or raw_target.startswith(API_PATHS))
             and "/trace?" not in raw_target  # `mc admin trace` must be able to break its connection
             and "authorization" in headers.values  # a browser at "/" may be sent to the console
             and not self._has_hooks

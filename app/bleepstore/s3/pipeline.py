@@ -12,10 +12,12 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Collection, Sequence
+from copy import copy
 from functools import partial
 from typing import TYPE_CHECKING
 
 from bleepstore.auth import payload_mode
+from bleepstore.auth.disabled import DisabledAuthenticator
 from bleepstore.auth.parsed_signature import Authenticated
 from bleepstore.auth.payload_mode import PayloadHashMissing
 from bleepstore.auth.public_secret import PublicSecret
@@ -34,6 +36,7 @@ from bleepstore.domain.errors import (
     S3Error,
 )
 from bleepstore.domain.names import READER_HEADER, bucket_of_host, check_key, new_request_id
+from bleepstore.domain.principals import Principal
 from bleepstore.domain.slashes import DOCUMENT as SLASHES
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Lookup
@@ -49,7 +52,7 @@ from bleepstore.s3.response import OBJECT_DATA_OPERATIONS, VARY, add_encrypted_a
 from bleepstore.s3.routing.routed import Api, Incoming, Routed, TemplateRouter
 from bleepstore.s3.routing.router import Router
 from bleepstore.s3.routing.rule import Needs, Rule
-from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS
+from bleepstore.s3.routing.service_paths import API_PATHS
 from bleepstore.s3.routing.target import ACCOUNT_ID, is_control, parse_target
 from bleepstore.s3.settings import Settings
 from bleepstore.s3.writes import call_writing
@@ -73,6 +76,7 @@ _CONTROL = Api(
 )
 
 _WITH_BYTES = {Needs.VERSION: False, Needs.CONTENT: True}
+_API_SEGMENTS = frozenset(path.split("/")[1] for path in API_PATHS)
 _READS = ("GET", "HEAD")
 _READ = Effect.READ
 
@@ -125,6 +129,19 @@ class Pipeline:
         self._counts = counts
         self._unhashed = UnhashedBodies(store.monotonic)
         self._noted = store.features[last_use.UseRecorder].noted
+        self._may_lag: tuple[str, ...] = _READS  # the methods that a node may answer from its own copy of the metadata
+
+    def acting_as(self, principal: Principal) -> Pipeline:
+        """Return a pipeline for the S3 requests by which another API serves this caller.
+
+        They are authorised and logged, and always read current data. They are not signed, and neither rate limits nor
+        metrics count them, because the caller's own request was counted.
+        """
+        inner = copy(self)
+        inner.authenticator = DisabledAuthenticator(principal)
+        inner._apis = inner._may_lag = ()
+        inner._limits = inner._counts = inner._proxies = None
+        return inner
 
     def route(self, method: str, raw_target: str, headers: Headers) -> Routed | None:
         """Parse and route a bucket or object request, without authenticating or authorising it.
@@ -138,7 +155,7 @@ class Pipeline:
             if settings.website_domains and self.is_for_website(headers):
                 return None
             target, query = parse_target(raw_target, headers.get("host") or "", settings.domains)
-            if target.bucket is None or (target.bucket == "minio" and raw_target.startswith(MINIO_ADMIN_PATHS)):
+            if target.bucket is None or (target.bucket in _API_SEGMENTS and raw_target.startswith(API_PATHS)):
                 return None
             rule = self.router.match(method, target, query, headers)
             if target.key is not None:
@@ -211,7 +228,7 @@ class Pipeline:
         page = None
         if not headers.is_ordinary and headers.get("origin") and method != "OPTIONS":
             page = cors_headers.CrossOriginRequest(method, headers, self._origins)
-        token = NEEDS_CURRENT.set(api is not None or method not in _READS)
+        token = NEEDS_CURRENT.set(api is not None or method not in self._may_lag)
         try:
             try:
                 if self._limits is not None:

@@ -36,6 +36,7 @@ PARTS = {
     "Flask": "observe.endpoints s3.flask_app s3.parsing.form",
     "forks and rewinds": "domain.special_buckets.fork_rules history",
     "gRPC": "grpc_api server.grpc_process",
+    "Iceberg": "iceberg",
     "identities": "core.identities domain.identities iam observe.identity_log s3.access.long_requests",
     "lifecycle rules": "core.lifecycle.bucket_work",
     "MinIO's set-ups": "auth.minio_messages cli.server config.minio.restrictions config.minio.targets minio.bitnami"

@@ -28,7 +28,7 @@ LAYERS = (
     ("jobs", "migration", "tiering"),
     ("cluster",),
     ("s3",),
-    ("history", "watching"),
+    ("history", "iceberg", "watching"),
     ("iam", "admin", "grpc_api"),
     ("console",),
     ("bootstrap",),

@@ -11,6 +11,7 @@ from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import Target
 from bleepstore.s3.routing.routed import Incoming, Routed
 from bleepstore.s3.routing.router import METHODS
+from bleepstore.s3.routing.service_paths import ICEBERG_PREFIX
 from bleepstore.s3.routing.target import CONTROL_PREFIX, decode
 
 UNKNOWN: Final = "Unknown"
@@ -21,6 +22,7 @@ _WEBSITE_OPERATIONS: Final = {"GET": "GetWebsiteObject", "HEAD": "HeadWebsiteObj
 OTHER_ENDPOINTS: Final = (
     ("iam", "IAM", ("GET", "POST"), "/"),
     ("minio_admin", "MinioAdmin", METHODS, "/minio/admin/<path:call>"),
+    ("iceberg", "Iceberg", METHODS, f"{ICEBERG_PREFIX}<path:call>"),
     ("s3_control", "S3Control", METHODS, f"{CONTROL_PREFIX}<path:call>"),
     ("preflight", "Preflight", ("OPTIONS",), _OBJECT),
     *(("website_pages", name, (method,), "/<key:key>") for method, name in _WEBSITE_OPERATIONS.items()),

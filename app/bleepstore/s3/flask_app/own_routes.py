@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 
-from bleepstore.s3.routing.service_paths import SERVICE_PATHS, SERVICE_PREFIX
+from bleepstore.s3.routing.service_paths import ICEBERG_PREFIX, SERVICE_PATHS, SERVICE_PREFIX
 
 # A bucket's name begins with a letter or a digit.
 _OWN_SEGMENT = re.compile(r"/([_.-][A-Za-z0-9_.-]*)(?:/|$)")
-_TAKEN = frozenset(path.split("/")[1] for path in (*SERVICE_PATHS, SERVICE_PREFIX))
+_TAKEN = frozenset(path.split("/")[1] for path in (*SERVICE_PATHS, SERVICE_PREFIX, ICEBERG_PREFIX))
 
 
 def checked_segment(rule: str) -> str:

@@ -14,10 +14,10 @@ from bleepstore.s3.outcome import PLAIN, Protocols
 from bleepstore.s3.parsing.body import Wire
 from bleepstore.s3.request import Headers, Query, S3Request, S3Response, Target
 from bleepstore.s3.routing.rule import Rule
-from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS, SERVICE_PATHS, SERVICE_PREFIX
+from bleepstore.s3.routing.service_paths import API_PATHS, SERVICE_PATHS, SERVICE_PREFIX
 from bleepstore.util.frozen import new_tuple
 
-_OTHER_SERVICES = (SERVICE_PREFIX, *MINIO_ADMIN_PATHS)
+_OTHER_SERVICES = (SERVICE_PREFIX, *API_PATHS)
 
 
 class Incoming(NamedTuple):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from bleepstore.auth.bearer import is_bearer
 from bleepstore.domain.names import bucket_of_host
 
 METRICS_PATHS = frozenset(
@@ -27,6 +28,8 @@ SERVICE_PREFIX = "/.bleepstore/"  # no bucket can be called ".bleepstore"
 # These paths belong to MinIO's admin API if the request is signed without a region (bootstrap/api_dispatch.py).
 # Otherwise they name objects in a bucket called "minio".
 MINIO_ADMIN_PATHS = ("/minio/admin/", "/minio/kms/")
+ICEBERG_PREFIX = "/_iceberg/"  # Iceberg's catalogue, unless the host names a bucket. No bucket can be called so
+API_PATHS = (*MINIO_ADMIN_PATHS, ICEBERG_PREFIX)
 
 LISTENER = "bleepstore.listener"  # WSGI environ key for the listener's name, which is "" for S3
 WEBSITE = "website"  # name of the listener that serves only websites (s3/web/website.py)
@@ -131,10 +134,6 @@ def first_segment(environ: dict[str, Any], domains: Sequence[str]) -> str | None
     """Return the first segment of the decoded path, or None if the host names a bucket and the path is a key."""
     path: str = environ.get("PATH_INFO", "")
     return path[1:].partition("/")[0] if bucket_of_host(environ.get("HTTP_HOST", ""), domains) is None else None
-
-
-def is_bearer(authorization: str) -> bool:
-    return authorization.partition(" ")[0].lower() == "bearer"
 
 
 def path_of(environ: dict[str, Any]) -> str:

@@ -1,0 +1,12 @@
+"""Iceberg's REST catalogue. Its state is ordinary objects, which it reads and writes with the caller's own rights.
+
+| Modules | Job |
+|---|---|
+| `wire`, `operations`, `call`, `errors` | The HTTP API |
+| `tokens`, `credentials` | Bearer tokens, and S3 credentials for one table |
+| `catalog`, `namespaces` | The operations, as sequences of S3 requests |
+| `names`, `pointers`, `files`, `objects` | The objects and their keys |
+| `tables`, `views`, `schemas`, `commits`, `shapes` | Iceberg's metadata and the rules for changing it. They do no I/O |
+
+See specs/iceberg.md.
+"""

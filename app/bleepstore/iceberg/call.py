@@ -1,0 +1,55 @@
+"""One request to the catalogue."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from typing import Final
+
+from bleepstore.iceberg import files, shapes
+from bleepstore.iceberg.catalog import Catalog
+from bleepstore.iceberg.names import Name, Namespace
+from bleepstore.iceberg.objects import Objects
+from bleepstore.iceberg.pointers import Kind
+from bleepstore.iceberg.shapes import Json, Shape
+from bleepstore.s3.parsing.body import read_all
+from bleepstore.s3.request import S3Request, S3Response
+
+BODY_MAX_BYTES: Final = 16 << 20
+SEPARATOR: Final = "\x1f"  # between the levels of a namespace
+
+
+class Call:
+    """`parameters` are the decoded variable parts of the path, by their names in the specification."""
+
+    def __init__(self, request: S3Request, parameters: dict[str, str], kind: Kind) -> None:
+        self.request, self.kind = request, kind
+        self._parameters = parameters
+
+    @cached_property
+    def objects(self) -> Objects:
+        return Objects(self.request, self._parameters["prefix"])
+
+    @property
+    def catalog(self) -> Catalog:
+        return Catalog(self.objects, self.kind, self.request.store.now_ms(), self.request.received_bytes)
+
+    @property
+    def namespace(self) -> Namespace:
+        return tuple(self._parameters["namespace"].split(SEPARATOR))
+
+    @property
+    def name(self) -> Name:
+        return Name(self.namespace, self._parameters[self.kind.title.lower()])
+
+    def body(self, shape: Shape) -> Json:
+        """Raises: BadRequestException, MaxMessageLengthExceeded."""
+        data = read_all(self.request.payload, BODY_MAX_BYTES)
+        return files.sized(
+            16 * len(data), lambda: shapes.checked(shapes.decode(data, "The request"), shape, "The request")
+        )
+
+
+def json_response(value: Json | bytes, status: int = 200, headers: tuple[tuple[str, str], ...] = ()) -> S3Response:
+    """No response may be cached, because many carry credentials."""
+    body = value if isinstance(value, bytes) else shapes.encode(value)
+    return S3Response(status, [*headers, ("Content-Type", "application/json"), ("Cache-Control", "no-store")], body)

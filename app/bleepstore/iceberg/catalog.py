@@ -1,0 +1,290 @@
+"""Creates, loads, commits to, renames and drops tables and views. Each change takes effect in one conditional request."""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator
+from contextlib import closing, contextmanager, suppress
+from functools import partial
+from itertools import chain
+from typing import Final, NamedTuple
+from urllib.parse import quote
+from weakref import WeakValueDictionary
+
+from bleepstore.domain.errors import AccessDenied
+from bleepstore.domain.names import shown
+from bleepstore.iceberg import files, names, namespaces, pointers, tables
+from bleepstore.iceberg.errors import (
+    AlreadyExistsException,
+    BadRequestException,
+    CommitFailedException,
+    CommitStateUnknownException,
+    ServiceFailureException,
+)
+from bleepstore.iceberg.files import File
+from bleepstore.iceberg.names import Name
+from bleepstore.iceberg.objects import PAGE_MAX, Objects
+from bleepstore.iceberg.pointers import TABLE, Kind, Pointer
+from bleepstore.iceberg.shapes import Json
+from bleepstore.runtime.turns import Turns
+from bleepstore.s3.internal_client import Refused
+
+ATTEMPTS_MAX: Final = 30
+URI_SHOWN_CHARS: Final = 1_100
+
+_turns: Final = WeakValueDictionary[tuple[str, Name], Turns]()  # of the tables that this worker is changing
+
+
+class Loaded(NamedTuple):
+    pointer: Pointer
+    file: File
+
+
+class Catalog:
+    """The tables, or the views, of one bucket. `request_bytes` is the size of the request that is being served."""
+
+    def __init__(self, objects: Objects, kind: Kind, now_ms: int, request_bytes: int = 0) -> None:
+        self._objects, self._bucket, self._kind = objects, objects.bucket, kind
+        self._now_ms, self._request_bytes = now_ms, request_bytes
+
+    def load(self, name: Name) -> Loaded:
+        return self._open(name, pointers.require(self._objects, name, self._kind))
+
+    def stage(self, name: Name, commit: Json) -> Loaded:
+        """Return a new table or view, without storing anything. Its pointer names no file yet."""
+        kind, default = self._kind, partial(name.default_location, self._bucket)
+        namespaces.load(self._objects, name.namespace)
+        self._require_free(name)
+        metadata = files.sized(self._request_bytes, kind.create, commit, self._now_ms, default)
+        location = metadata["location"]
+        files.folder_for(self._bucket, location, "")
+        is_managed = location == default(metadata[kind.uuid_field])
+        return Loaded(Pointer("", 0, location, self._bucket, is_managed, kind), File.of(metadata, kind))
+
+    def create(self, name: Name, commit: Json) -> Loaded:
+        pointer, file = self.stage(name, commit)
+        default = name.default_location(self._bucket, file.metadata(self._kind)[self._kind.uuid_field])
+        folder = files.folder_for(self._bucket, pointer.location, files.folder_for(self._bucket, default, ""))
+        created = self._publish(name, pointer, folder, file)
+        if created is None:
+            self._require_free(name)
+            raise _busy(name)
+        return created
+
+    def register(self, name: Name, uri: str, *, overwrite: bool) -> Loaded:
+        """Adopt a metadata file. With `overwrite`, a table that has this name is dropped in the same step."""
+        namespaces.load(self._objects, name.namespace)
+        if not overwrite:
+            self._require_free(name)
+        key = names.key_in(self._bucket, uri)
+        if key is None or names.is_reserved(key):
+            raise BadRequestException(f"The metadata file must be in s3://{self._bucket}/, and not below {names.ROOT}.")
+        file = files.read(self._objects, key)
+        if file is None:
+            raise BadRequestException(f"The metadata file {shown(uri, URI_SHOWN_CHARS)} does not exist.")
+        location = file.metadata(self._kind)["location"].rstrip("/") or "/"
+        files.folder_for(self._bucket, location, "")
+        digits = key.rpartition("/")[2].partition("-")[0]
+        number = int(digits) if digits.isascii() and digits.isdigit() and len(digits) < 10 else 0
+        for _ in self._attempts(name):
+            current = pointers.find(self._objects, name)
+            if current is not None and not (overwrite and current.kind is self._kind):
+                raise self._taken(name, current)
+            # Going back to an earlier file of the same table leaves the location as safe to purge as it was.
+            is_managed = current is not None and current.is_managed and current.location == location
+            pointer = Pointer(uri, number, location, self._bucket, is_managed, self._kind, current and current.etag)
+            if self._swap(name, pointer):
+                return Loaded(pointer, file)
+        raise _busy(name)
+
+    def commit(self, name: Name, request: Json) -> Loaded:
+        """Raises: CommitFailedException only if nothing was committed, and CommitStateUnknownException in doubt."""
+        kind = self._kind
+        with closing(self._attempts(name)) as attempts:
+            for _ in attempts:
+                pointer, earlier = loaded = self.load(name)
+                self._require_own(name, pointer)
+                with _stored(name, pointer):
+                    base = earlier.metadata(kind)
+                size_bytes = self._request_bytes + len(earlier.text) // 16  # most of the file is not looked at
+                metadata = files.sized(size_bytes, kind.commit, base, request, self._now_ms, pointer.file)
+                if metadata is base:
+                    return loaded
+                location = metadata["location"]
+                folder = files.folder_for(self._bucket, location, self._key_of(name, pointer).rpartition("/")[0])
+                is_managed = pointer.is_managed and location == pointer.location
+                following = pointer._replace(number=pointer.number + 1, location=location, is_managed=is_managed)
+                if committed := self._publish(name, following, folder, File.of(metadata, kind, earlier)):
+                    self._tidy(folder, tables.obsolete_files(base, metadata) if kind is TABLE else [])
+                    return committed
+        raise _busy(name)
+
+    def rename(self, source: Name, target: Name) -> None:
+        for _ in self._attempts(source):
+            pointer = pointers.require(self._objects, source, self._kind)
+            namespaces.load(self._objects, target.namespace)
+            if (other := pointers.find(self._objects, target)) is not None:
+                raise AlreadyExistsException(f"Cannot rename {source} to {target}. {other.kind.title} already exists")
+            headers = {
+                "x-amz-rename-source": quote(source.key),
+                "x-amz-rename-source-if-match": pointer.etag or "",
+                "if-none-match": "*",
+            }
+            with _in_doubt(source):
+                if self._objects.attempt("PUT", target.key, "renameObject", headers.items()):
+                    return
+        raise _busy(source)
+
+    def drop(self, name: Name) -> None:
+        for _ in self._attempts(name):
+            if self._remove(name, pointers.require(self._objects, name, self._kind)):
+                return
+        raise _busy(name)
+
+    def unregister(self, name: Name) -> Loaded:
+        """Drop a table, and return its last state."""
+        for _ in self._attempts(name):
+            loaded = self.load(name)
+            if self._remove(name, loaded.pointer):
+                return loaded
+        raise _busy(name)
+
+    def purge(self, name: Name) -> None:
+        """Drop a table, and then delete everything in its location."""
+        for _ in self._attempts(name):
+            pointer, file = self.load(name)
+            pages = self._objects.pages(f"{self._purgeable(name, pointer, file)}/")
+            first = next(pages)  # a caller who may not list learns that while the table still exists
+            if not self._remove(name, pointer):
+                continue
+            for page in chain([first], pages):
+                keys = [item.key for item in page.items()]
+                if keys and (reason := self._objects.delete_all(keys)):
+                    raise AccessDenied(f"{name} was dropped, but files remain in {pointer.location}: {reason}")
+            return
+        raise _busy(name)
+
+    def _purgeable(self, name: Name, pointer: Pointer, file: File) -> str:
+        """Return the key of a table's location. Raises: BadRequestException if more than that table may be there."""
+        self._require_own(name, pointer)
+        key = names.key_in(self._bucket, pointer.location) or ""
+        with _stored(name, pointer):
+            properties = file.metadata(self._kind).get("properties", {})
+        # The table's writers can also write its pointer, and must not direct somebody else's purge at other data.
+        if not pointer.is_managed or not names.could_be_default(name.namespace, key):
+            reason = "the catalogue has not chosen its location for this namespace, so other data may be there"
+        elif properties.get("gc.enabled", "").lower() == "false":
+            reason = "its property gc.enabled is false"
+        else:
+            return key
+        raise BadRequestException(
+            f"{name} cannot be purged, because {reason}. Drop it without purging, and delete "
+            f"{shown(pointer.location, URI_SHOWN_CHARS)} yourself."
+        )
+
+    def _open(self, name: Name, pointer: Pointer) -> Loaded:
+        for _ in range(ATTEMPTS_MAX):
+            with _stored(name, pointer):
+                file = files.read(self._objects, self._key_of(name, pointer))
+            if file is not None:
+                return Loaded(pointer, file)
+            former, pointer = pointer, pointers.require(self._objects, name, self._kind)
+            if pointer.file == former.file:  # otherwise later commits have deleted the file
+                break
+        raise ServiceFailureException(f"The metadata file of {name} is missing: {shown(pointer.file, URI_SHOWN_CHARS)}")
+
+    def _key_of(self, name: Name, pointer: Pointer) -> str:
+        key = names.key_in(pointer.bucket, pointer.file)
+        if key is None:
+            raise ServiceFailureException(f"The pointer of {name} is damaged: it names a file in another bucket.")
+        return key
+
+    def _publish(self, name: Name, pointer: Pointer, folder: str, file: File) -> Loaded | None:
+        """Write a file, and make the pointer name it. Return None if another change came first."""
+        pointer.encode()
+        key = files.write(self._objects, folder, pointer.number, file)
+        pointer = pointer._replace(file=f"s3://{self._bucket}/{key}")
+        try:
+            is_swapped = self._swap(name, pointer)
+        except Refused:
+            self._tidy(folder, [pointer.file])
+            raise
+        if not is_swapped and not self._has_happened(name, pointer):
+            self._tidy(folder, [pointer.file])
+            return None
+        files.remember(self._objects, key, file)
+        return Loaded(pointer, file)
+
+    def _has_happened(self, name: Name, pointer: Pointer) -> bool:
+        """Return whether a swap took effect although its condition was reported to have failed.
+
+        A gateway repeats a request whose response was lost, and the repetition then conflicts with the original.
+        """
+        with _in_doubt(name):
+            current = pointers.find(self._objects, name)
+            if current is None or current.number <= pointer.number or current.kind is not TABLE:
+                return current is not None and current.file == pointer.file
+            file = files.read(self._objects, self._key_of(name, current))
+        return file is not None and pointer.file.rpartition("/")[2].encode() in file.text  # in the metadata log
+
+    def _swap(self, name: Name, pointer: Pointer) -> bool:
+        with _in_doubt(name):
+            return self._objects.replace(name.key, pointer.etag, pointer.encode(), self._kind.content_type)
+
+    def _remove(self, name: Name, pointer: Pointer) -> bool:
+        with _in_doubt(name):
+            return self._objects.attempt("DELETE", name.key, "", [("if-match", pointer.etag or "")])
+
+    def _tidy(self, folder: str, uris: list[str]) -> None:
+        """Try to delete metadata files that nothing refers to. Anything else is left, whatever a table's log says."""
+        keys = (names.key_in(self._bucket, uri) or "" for uri in uris)
+        own = [key for key in keys if key.rpartition("/")[0] == folder and key.endswith(".metadata.json")]
+        if own:
+            with suppress(Refused):
+                self._objects.delete_all(own[:PAGE_MAX])
+
+    def _attempts(self, name: Name) -> Generator[None]:
+        turns = _turns.setdefault((self._bucket, name), Turns())
+        yield from turns.attempts(ATTEMPTS_MAX)
+
+    def _require_own(self, name: Name, pointer: Pointer) -> None:
+        if pointer.bucket != self._bucket:
+            raise BadRequestException(
+                f"{name} is read-only here. It was copied from the bucket {shown(pointer.bucket)}, and its metadata "
+                "still refers to the files there."
+            )
+
+    def _require_free(self, name: Name) -> None:
+        if (found := pointers.find(self._objects, name)) is not None:
+            raise self._taken(name, found)
+
+    def _taken(self, name: Name, by: Pointer) -> AlreadyExistsException:
+        return AlreadyExistsException(
+            f"{by.kind.title}{'' if by.kind is self._kind else ' with same name'} already exists: {name}"
+        )
+
+
+def _busy(name: Name) -> CommitFailedException:
+    return CommitFailedException(f"Other requests keep changing {name}. Try again.")
+
+
+@contextmanager
+def _in_doubt(name: Name) -> Iterator[None]:
+    """Report a failure of the server as an unknown outcome (I9). Clients would repeat the request after a 503."""
+    try:
+        yield
+    except Refused as error:
+        if error.status < 500 or error.code == "NotImplemented":
+            raise
+        raise CommitStateUnknownException(
+            f"The change to {name} may or may not have happened: {error.message}"
+        ) from None
+
+
+@contextmanager
+def _stored(name: Name, pointer: Pointer) -> Iterator[None]:
+    """Blame an invalid metadata file on the file, and not on the request."""
+    try:
+        yield
+    except BadRequestException as error:
+        file = shown(pointer.file, URI_SHOWN_CHARS)
+        raise ServiceFailureException(f"{name} is damaged. {error.message} The file is {file}.") from None

@@ -1,0 +1,88 @@
+"""Maps the names of namespaces, tables and views to keys, and Iceberg's locations to prefixes."""
+
+from __future__ import annotations
+
+import re
+from typing import Final, NamedTuple
+from urllib.parse import unquote
+
+from bleepstore.domain.names import KEY_MAX_BYTES, shown
+from bleepstore.iceberg.errors import BadRequestException
+
+ROOT: Final = ".iceberg/"  # the prefix of all pointers and namespaces
+PATH_MAX_BYTES: Final = KEY_MAX_BYTES // 2  # of a name with its namespace. Clients need the rest for their files
+
+Namespace = tuple[str, ...]
+
+# Clients disagree on "%", "+", ":", "?" and "#" in a location, and policies give "*" and "$" a meaning.
+_UNSAFE: Final = re.compile(r"^\.|[^\w.-]")
+_S3_URI: Final = re.compile(r"s3[an]?://([^/]+)/(.+)", re.DOTALL)
+
+
+class Name(NamedTuple):
+    """The name of a table or a view."""
+
+    namespace: Namespace
+    name: str
+
+    def __str__(self) -> str:
+        return dotted((*self.namespace, self.name))
+
+    @property
+    def key(self) -> str:
+        """The key of the pointer."""
+        return ROOT + path_of((*self.namespace, self.name))
+
+    def default_location(self, bucket: str, uuid: str) -> str:
+        """The suffix keeps a new table away from the files of a dropped or renamed one with the same name."""
+        return f"s3://{bucket}/{path_of((*self.namespace, self.name))}-{uuid.replace('-', '')[-12:]}"
+
+
+def dotted(levels: Namespace) -> str:
+    return shown(".".join(levels), PATH_MAX_BYTES)
+
+
+def folder_of(namespace: Namespace) -> str:
+    """Return the key of a namespace's properties, which is also the prefix of everything in it."""
+    return f"{ROOT}{path_of(namespace)}/" if namespace else ROOT
+
+
+def path_of(levels: Namespace) -> str:
+    """Raises: BadRequestException."""
+    if not all(levels) or any("\x1f" in each or "\0" in each for each in levels):
+        raise BadRequestException("A name must not be empty, and must not contain the characters 0x00 and 0x1F.")
+    if (
+        sum(map(len, levels)) > PATH_MAX_BYTES
+        or len((path := "/".join(map(_escaped, levels))).encode()) > PATH_MAX_BYTES
+    ):
+        raise BadRequestException(f"A name with its namespace can take at most {PATH_MAX_BYTES} bytes of a key.")
+    return path
+
+
+def name_in(segment: str) -> str | None:
+    """Return the name that a part of a key stands for, or None if the catalogue would not have written that part."""
+    name = unquote(segment.replace("~", "%"))
+    return name if name and _escaped(name) == segment else None
+
+
+def key_in(bucket: str, uri: str) -> str | None:
+    """Return the key that a location has in this bucket, or None if it is elsewhere or may be read in several ways."""
+    found = _S3_URI.fullmatch(uri.rstrip("/"))
+    if found is None or found[1] != bucket or not {"", ".", ".."}.isdisjoint(found[2].split("/")):
+        return None
+    return found[2]
+
+
+def could_be_default(namespace: Namespace, key: str) -> bool:
+    """Return whether a key is the default location of some table in this namespace."""
+    folder, _, last = key.rpartition("/")
+    return folder == path_of(namespace) and re.fullmatch(r".+-[0-9a-f]{12}", last) is not None
+
+
+def is_reserved(key: str) -> bool:
+    return f"{key}/".startswith(ROOT)
+
+
+def _escaped(name: str) -> str:
+    """Write each unsafe byte as "~" and two hexadecimal digits."""
+    return _UNSAFE.sub(lambda found: "".join(f"~{byte:02X}" for byte in found[0].encode(errors="replace")), name)

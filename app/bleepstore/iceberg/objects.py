@@ -1,0 +1,99 @@
+"""Makes S3 requests to a catalogue's bucket, as the caller.
+
+They pass through the server's pipeline, so policies, locks, quotas, encryption, the trash, events and logs all apply.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from base64 import b64encode
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+from urllib.parse import urlencode
+
+from bleepstore.domain.names import shown
+from bleepstore.domain.xml_text import element
+from bleepstore.iceberg.errors import BadRequestException
+from bleepstore.s3 import internal_client
+from bleepstore.s3.internal_client import Refused, Stream
+from bleepstore.s3.parsing.unhashed_body import ReceivedBody
+from bleepstore.s3.pipeline import Pipeline
+from bleepstore.s3.request import Headers, S3Request
+from bleepstore.s3.routing.routed import Incoming
+from bleepstore.s3_client.listing import ListingPage, all_pages
+from bleepstore.util import xml_reader
+
+PAGE_MAX: Final = 1_000
+_PASSED_ON: Final = ("user-agent", "referer", "x-amz-request-payer")  # policies may test these
+
+Pairs = Iterable[tuple[str, str]]
+
+
+class Stored(NamedTuple):
+    data: bytes
+    etag: str
+    content_type: str
+
+
+class Objects:
+    """All methods raise `Refused` for an error response that they do not describe."""
+
+    def __init__(self, request: S3Request, bucket: str) -> None:
+        self.bucket = bucket
+        self._request = request
+        self._pipeline = request.store.features[Pipeline].acting_as(request.principal)
+        self._protocols = request.protocols._replace(via="iceberg")
+        self._headers = [(name, value) for name in _PASSED_ON if (value := request.headers.get(name))]
+        self._headers.append(("authorization", "AWS4-HMAC-SHA256"))  # for policies that demand this version
+
+    def get(self, key: str, max_bytes: int) -> Stored | None:
+        """Return None if there is no such object. Raises: BadRequestException if it is larger."""
+        try:
+            found = self.send("GET", key)
+        except Refused as error:
+            if error.code == "NoSuchKey":
+                return None
+            raise
+        if int(found.headers["content-length"]) > max_bytes:
+            found.body.close()
+            raise BadRequestException(f"The object {shown(key, 1_024)} is larger than {max_bytes:,} bytes.")
+        return Stored(found.read(), found.headers["etag"], found.headers.get("content-type", ""))
+
+    def put(self, key: str, data: bytes, content_type: str = "application/json") -> None:
+        self.send("PUT", key, headers=[("content-type", content_type)], body=data).read()
+
+    def replace(self, key: str, etag: str | None, data: bytes, content_type: str = "application/json") -> bool:
+        """Write an object if it has this ETag, or with None if it does not exist. Return whether that was so."""
+        condition = ("if-none-match", "*") if etag is None else ("if-match", etag)
+        return self.attempt("PUT", key, "", [("content-type", content_type), condition], data)
+
+    def attempt(self, method: str, key: str, query: str, headers: Pairs, body: bytes = b"") -> bool:
+        """Make a conditional change, and return whether its condition held."""
+        try:
+            self.send(method, key, query, headers, body).read()
+        except Refused as error:
+            if error.code in ("PreconditionFailed", "ConditionalRequestConflict", "NoSuchKey"):
+                return False
+            raise
+        return True
+
+    def delete_all(self, keys: list[str]) -> str:
+        """Delete up to PAGE_MAX objects. Return the reason why the first one that remains could not be deleted, or ""."""
+        items = "".join(f"<Object>{element('Key', key)}</Object>" for key in keys)
+        body = f"<Delete><Quiet>true</Quiet>{items}</Delete>".encode()
+        digest = b64encode(hashlib.sha256(body).digest()).decode()
+        result = self.send("POST", None, "delete", [("x-amz-checksum-sha256", digest)], body).read()
+        return xml_reader.text(result, "Message")
+
+    def pages(self, prefix: str, *query: tuple[str, str]) -> Iterator[ListingPage]:
+        """List the keys with this prefix. Each page is requested when it is needed."""
+        fixed = (("list-type", "2"), ("encoding-type", "url"), ("prefix", prefix), *query)
+        return all_pages(lambda markers: xml_reader.parse(self.send("GET", None, urlencode((*fixed, *markers))).read()))
+
+    def send(self, method: str, key: str | None, query: str = "", headers: Pairs = (), body: bytes = b"") -> Stream:
+        request = self._request
+        incoming = Incoming(
+            method, internal_client.target(self.bucket, key, query), Headers((*self._headers, *headers)),
+            ReceivedBody(None, body), request.remote_address, request.is_secure, self._protocols,
+        )  # fmt: skip
+        return internal_client.send(self._pipeline, incoming)
