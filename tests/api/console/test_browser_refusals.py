@@ -8,6 +8,7 @@ import pytest
 
 from tests.api.console.site import ROOT, at, unique
 from tests.support.jobs import allow
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.full
 
@@ -192,3 +193,16 @@ def test_json_that_grants_more_than_the_fields_say_cannot_be_kept(site, new_tab,
         tab.see("matches no bucket")
     editor.press("x")
     assert editor.input_value() == "x"
+
+
+def test_selected_json_is_replaced_even_if_the_presets_refresh_it_first(site, new_tab):
+    tab, held = new_tab(site.url).log_in(ROOT, "/policies/new"), []
+    editor = tab.page.get_by_label("JSON", exact=True)
+    tab.page.route("**/policies/preset*", lambda route: held.append(route))  # noqa: PLW0108 - it rejects a built-in
+    tab.fill({"Bucket": "photos"})
+    editor.select_text()
+    wait_until(lambda: tab.page.title() and held, "the request")  # Playwright calls handlers only during its own calls
+    held[0].continue_()
+    tab.until("document.querySelector('textarea').value.includes('photos')")
+    tab.page.keyboard.insert_text("pasted")
+    assert editor.input_value() == "pasted"

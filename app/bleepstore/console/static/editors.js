@@ -35,6 +35,9 @@ on("input", "form:has(#presets)", (_, { target }) => {
 on("htmx:confirm", "#presets", (_, event) => isCustom() && event.preventDefault());
 on("htmx:afterRequest", "#presets", (_, { detail }) => {
   if (isCustom()) return;
+  const editor = find("#document-field");
+  const isSelected = editor.matches(":focus") && editor.selectionEnd - editor.selectionStart === editor.textLength;
   dropOutdated();
-  find("#document-field").value = detail.successful ? detail.xhr.responseText : "";
+  editor.value = detail.successful ? detail.xhr.responseText : "";
+  if (isSelected) editor.select(); // the visitor is about to replace the JSON, not to add to it
 });
