@@ -40,7 +40,7 @@ from bleepstore.iam.call import read_parameters
 from bleepstore.metadata.engines.memory import MemoryStore
 from tests.api.iam.openid_provider import CLIENT, CONFIGURATION, OpenIdProvider
 from tests.api.s3.tars import tar
-from tests.fuzz import console, erasure, jobs, minio_volume, peer_routes, queries, states
+from tests.fuzz import console, erasure, iceberg, jobs, minio_volume, peer_routes, queries, states
 
 ISSUER: Final = "https://issuer.test"
 
@@ -215,6 +215,7 @@ TARGETS: Final = {
         queries.read_parquet, [queries.parquet_seed(1), queries.parquet_seed(2)], (b"\0", b"\1", b"\x15")
     ),
     "console": Target(console.read_input, console.SEEDS, (*_JSON_WORDS, *console.WORDS)),
+    "iceberg": Target(iceberg.read_commit, iceberg.SEEDS, (*_JSON_WORDS, *iceberg.WORDS)),
     "job": Target(jobs.read_job, jobs.SEEDS, (*_JSON_WORDS, *jobs.WORDS)),
     "state": Target(states.read_state, states.SEEDS, (*_JSON_WORDS, *states.WORDS)),
     "fragment": Target(erasure.read_fragment, erasure.FRAGMENT_SEEDS, erasure.FRAGMENT_WORDS),

@@ -5,6 +5,9 @@ from __future__ import annotations
 from functools import cached_property
 from typing import Final
 
+from bleepstore.auth.authz.resource import might_permit
+from bleepstore.core import lookup
+from bleepstore.domain.errors import AccessDenied
 from bleepstore.iceberg import files, shapes
 from bleepstore.iceberg.catalog import Catalog
 from bleepstore.iceberg.names import Name, Namespace
@@ -42,8 +45,13 @@ class Call:
         return Name(self.namespace, self._parameters[self.kind.title.lower()])
 
     def body(self, shape: Shape) -> Json:
-        """Raises: BadRequestException, MaxMessageLengthExceeded."""
-        data = read_all(self.request.payload, BODY_MAX_BYTES)
+        """Read the description of a change. Raises: AccessDenied, BadRequestException, MaxMessageLengthExceeded."""
+        request = self.request
+        if request.principal.is_anonymous and request.enforces_access:  # a stranger must not make us hold megabytes
+            bucket = lookup.bucket(request.store, self._parameters["prefix"])
+            if not might_permit(request.principal, "s3:PutObject", bucket):
+                raise AccessDenied
+        data = read_all(request.payload, BODY_MAX_BYTES)
         return files.sized(
             16 * len(data), lambda: shapes.checked(shapes.decode(data, "The request"), shape, "The request")
         )

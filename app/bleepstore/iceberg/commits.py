@@ -74,7 +74,7 @@ class Draft:
 
     def result(self) -> Json:
         for field, items in self._opened.items():
-            if items or field in self.base:
+            if items or field in self.fields:
                 self.fields[field] = list(items.values()) if field in _IDS else items
         return self.fields
 

@@ -1,4 +1,7 @@
-"""The catalogue's errors. Clients choose their exception by the status and by the class's name."""
+"""The catalogue's errors. Clients choose their exception by the status and by the class's name.
+
+Messages that end without a full stop have the wording that Iceberg's compatibility tests expect.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +13,10 @@ class IcebergError(S3Error):
 
 
 class BadRequestException(IcebergError, status=400):
+    pass
+
+
+class IllegalArgumentException(BadRequestException, status=400):
     pass
 
 

@@ -15,7 +15,9 @@ PATH_MAX_BYTES: Final = KEY_MAX_BYTES // 2  # of a name with its namespace. Clie
 Namespace = tuple[str, ...]
 
 # Clients disagree on "%", "+", ":", "?" and "#" in a location, and policies give "*" and "$" a meaning.
-_UNSAFE: Final = re.compile(r"^\.|[^\w.-]")
+# The ranges are spelt out, because keys must not depend on Python's version of Unicode.
+_UNSAFE: Final = re.compile(r"^\.|[^A-Za-z0-9_.\xa1-\ufffd\U00010000-\U0010ffff-]")
+_FORBIDDEN: Final = re.compile(r"[\0\x1f\ud800-\udfff]")
 _S3_URI: Final = re.compile(r"s3[an]?://([^/]+)/(.+)", re.DOTALL)
 
 
@@ -49,8 +51,8 @@ def folder_of(namespace: Namespace) -> str:
 
 def path_of(levels: Namespace) -> str:
     """Raises: BadRequestException."""
-    if not all(levels) or any("\x1f" in each or "\0" in each for each in levels):
-        raise BadRequestException("A name must not be empty, and must not contain the characters 0x00 and 0x1F.")
+    if not all(levels) or any(map(_FORBIDDEN.search, levels)):
+        raise BadRequestException("A name must be Unicode text that is not empty, without 0x00 and 0x1F.")
     if (
         sum(map(len, levels)) > PATH_MAX_BYTES
         or len((path := "/".join(map(_escaped, levels))).encode()) > PATH_MAX_BYTES
@@ -62,7 +64,7 @@ def path_of(levels: Namespace) -> str:
 def name_in(segment: str) -> str | None:
     """Return the name that a part of a key stands for, or None if the catalogue would not have written that part."""
     name = unquote(segment.replace("~", "%"))
-    return name if name and _escaped(name) == segment else None
+    return name if name and not _FORBIDDEN.search(name) and _escaped(name) == segment else None
 
 
 def key_in(bucket: str, uri: str) -> str | None:
@@ -85,4 +87,4 @@ def is_reserved(key: str) -> bool:
 
 def _escaped(name: str) -> str:
     """Write each unsafe byte as "~" and two hexadecimal digits."""
-    return _UNSAFE.sub(lambda found: "".join(f"~{byte:02X}" for byte in found[0].encode(errors="replace")), name)
+    return _UNSAFE.sub(lambda found: "".join(f"~{byte:02X}" for byte in found[0].encode()), name)

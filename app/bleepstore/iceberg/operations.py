@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from typing import Final, NamedTuple
+from urllib.parse import unquote
 
 from bleepstore.core import lookup
 from bleepstore.core.mode import Effect
@@ -12,13 +13,17 @@ from bleepstore.domain.names import shown
 from bleepstore.iceberg import credentials, files, namespaces, pointers, shapes, tables, tokens
 from bleepstore.iceberg.call import SEPARATOR, Call, json_response
 from bleepstore.iceberg.catalog import Loaded
-from bleepstore.iceberg.errors import AlreadyExistsException, BadRequestException, CommitFailedException
+from bleepstore.iceberg.commits import failed
+from bleepstore.iceberg.errors import AlreadyExistsException, BadRequestException, NoSuchNamespaceException
 from bleepstore.iceberg.names import Name
 from bleepstore.iceberg.objects import PAGE_MAX
 from bleepstore.iceberg.pointers import TABLE, VIEW, Kind, Pointer
-from bleepstore.iceberg.shapes import FLAG, NAME, OBJECT, PROPERTIES, TEXTS, record, such_that
+from bleepstore.iceberg.shapes import FLAG, NAME, PROPERTIES, TEXTS, record, such_that
+from bleepstore.s3.internal_client import Refused
+from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Response
 
+REPORT_MAX_BYTES: Final = 1 << 20
 _WAREHOUSE: Final = re.compile(r"(?:s3[an]?://|arn:aws[\w-]*:s3tables:[^/]*:bucket/)?([^/]+)/?")
 _HAS_LEVELS: Final = such_that(bool, "a list of at least one name")
 _NAMESPACE: Final[shapes.Shape] = lambda value: (TEXTS(value), _HAS_LEVELS(value))  # noqa: E731 - a shape like the others
@@ -42,7 +47,16 @@ def get_config(call: Call) -> S3Response:
 
 
 def list_namespaces(call: Call) -> S3Response:
-    parent = call.request.query.get("parent")
+    parent = call.request.query.get("parent") or ""
+    try:
+        return _namespaces_in(call, parent)
+    except NoSuchNamespaceException, Refused:
+        if unquote(parent) == parent:
+            raise
+        return _namespaces_in(call, unquote(parent))  # PyIceberg encodes it twice
+
+
+def _namespaces_in(call: Call, parent: str) -> S3Response:
     levels = tuple(parent.split(SEPARATOR)) if parent else ()
     names, token = namespaces.contents(call.objects, levels, None, _paging(call))
     return json_response({"namespaces": [[*levels, name] for name in names], "next-page-token": token})
@@ -121,7 +135,9 @@ def commit(call: Call) -> S3Response:
     try:
         return _result(call.catalog.create(call.name, body))
     except AlreadyExistsException as error:
-        raise CommitFailedException(f"Requirement failed: {error.message}") from None
+        if error.message.startswith(VIEW.title):
+            raise
+        raise failed(f"table already exists: {call.name}") from None
 
 
 def rename(call: Call) -> None:
@@ -149,8 +165,8 @@ def load_credentials(call: Call) -> S3Response:
 
 def report_metrics(call: Call) -> None:
     """The report is discarded."""
-    call.body(OBJECT)
     exists(call)
+    read_all(call.request.payload, REPORT_MAX_BYTES)
 
 
 def _result(loaded: Loaded, more: shapes.Json | None = None) -> S3Response:

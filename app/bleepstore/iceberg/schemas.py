@@ -45,7 +45,7 @@ _SOURCE_TYPES: Final = {
 _WORD: Final = re.compile(r"\w*")
 _PRIMITIVE: Final = matching(
     rf"(?i){'|'.join((_COMPARABLE | _OF_FORMAT_3) - {'decimal', 'fixed'})}|fixed\[ *{_POSITIVE} *\]"
-    r"|decimal\( *([1-9]|[12][0-9]|3[0-8]) *, *[0-9]{1,9} *\)|(geometry|geography) *\([^()]*\)",
+    r"|decimal\( *([1-9]|[12][0-9]|3[0-8]) *, *[0-9]{1,9} *\)|(geometry|geography) *\(.*\)",
     'an Iceberg type, such as "long" or "decimal(10, 2)"',
 )
 _ID: Final = integer(0, INT_MAX - 200)  # the higher ones are reserved

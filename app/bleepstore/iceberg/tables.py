@@ -335,7 +335,7 @@ def _set_ref(draft: Draft, update: Json) -> None:
 
 def _set_statistics(field: str) -> Callable[[Draft, Json], None]:
     def run(draft: Draft, update: Json) -> None:
-        draft.entries(field)[update[field]["snapshot-id"]] = update[field]
+        draft.entries(field)[draft.existing_id("snapshots", update[field]["snapshot-id"])] = update[field]
 
     return run
 

@@ -10,6 +10,7 @@ from typing import Final
 from urllib.parse import parse_qsl, unquote
 
 from bleepstore.auth import bearer
+from bleepstore.auth.credentials import CREDENTIAL_MAX_CHARS
 from bleepstore.auth.public_secret import PublicSecret, is_forwarding_header
 from bleepstore.config.values.addresses import is_loopback, unmapped
 from bleepstore.core import last_use
@@ -89,7 +90,8 @@ def _client(request: S3Request, form: dict[str, str]) -> tuple[str, set[str]]:
 def _authenticate(request: S3Request, access_key: str, secrets: set[str]) -> Principal:
     """Check the secret, and then what the pipeline checks for a signed request."""
     store = request.store
-    found = store.identities().any_credential(access_key, time.time())
+    is_plausible = len(access_key) <= CREDENTIAL_MAX_CHARS and access_key.isascii() and access_key.isprintable()
+    found = store.identities().any_credential(access_key, time.time()) if is_plausible else None
     if found is None:
         raise InvalidAccessKeyId(_WRONG_KEYS, AWSAccessKeyId=access_key)
     if not any(hmac.compare_digest(each.encode(), found.secret_key.encode()) for each in secrets):

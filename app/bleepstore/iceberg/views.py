@@ -5,13 +5,15 @@ Source: Iceberg's view specification, and `ViewUpdate` in its REST specification
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
 from typing import Final
 from uuid import uuid4
 
+from bleepstore.domain.names import shown
 from bleepstore.iceberg import commits, schemas
 from bleepstore.iceberg.commits import LAST_ADDED, Draft, Rules, Step
-from bleepstore.iceberg.errors import BadRequestException
+from bleepstore.iceberg.errors import BadRequestException, IllegalArgumentException
 from bleepstore.iceberg.shapes import (
     COUNT,
     INT,
@@ -88,9 +90,13 @@ def commit(base: Json, request: Json, now_ms: int, _base_file: str) -> Json:
 
 def _add_version(draft: Draft, update: Json) -> None:
     version = update["view-version"]
-    dialects = [each["dialect"].lower() for each in version["representations"]]
-    if not dialects or len(set(dialects)) < len(dialects):
-        raise BadRequestException("A view's version needs a query, and can have only one for each dialect.")
+    dialects = Counter(each["dialect"].lower() for each in version["representations"])
+    if not dialects:
+        raise BadRequestException("A view's version needs at least one query.")
+    if repeated := [name for name, queries in dialects.items() if queries > 1]:
+        raise IllegalArgumentException(
+            f"Invalid view version: Cannot add multiple queries for dialect {shown(repeated[0])}"
+        )
     version = version | {"schema-id": draft.existing_id("schemas", version["schema-id"])}
     draft.define("versions", version, lambda each: each | {"version-id": 0, "timestamp-ms": 0}, first_id=1)
 

@@ -31,7 +31,7 @@ _TYPES: Final = {
 def _serve(operation: Operation, path: re.Pattern[str], request: S3Request) -> S3Response:
     found = path.fullmatch(request.target.raw_path)
     assert found is not None, "the request was routed by this pattern"
-    # Java's clients before 1.11 write a blank as "+". All clients escape a real "+".
+    # Some Java clients write a blank as "+". All clients escape a real "+".
     parameters = {name: decode(raw.replace("+", " ")) for name, raw in found.groupdict().items()}
     request.store.mode.admit(operation.effect)
     return operation.view(Call(request, parameters, operation.kind)) or S3Response(204)

@@ -11,7 +11,7 @@ from tests.fuzz.targets import ISSUER, TARGETS
 
 pytestmark = pytest.mark.filterwarnings("ignore:EdDSA is deprecated")
 
-SLOW = ("sql", "records", "parquet", "job", "state", "console")
+SLOW = ("sql", "records", "parquet", "job", "state", "console", "iceberg")
 NAMES = [pytest.param(name, marks=[pytest.mark.full] * (name in SLOW)) for name in TARGETS]
 CLAIMS = b'{"iss": "%s", "sub": "ann", "aud": "bleepstore", "exp": 9999999999' % ISSUER.encode()
 POLICY = b'{"Statement": {"Effect": "Allow", "Action": "*", "Resource": "*", %s}}'
@@ -39,7 +39,7 @@ def test_mutated_bytes_cause_no_unexpected_exception(name: str, data: st.DataObj
     target.read(bytes(changed))
 
 
-@pytest.mark.parametrize("name", ["policy", "jwt", "layout", "admin"])
+@pytest.mark.parametrize("name", ["policy", "jwt", "layout", "admin", "iceberg"])
 @given(data=st.data())
 def test_json_values_of_the_wrong_type_cause_no_unexpected_exception(name: str, data: st.DataObject) -> None:
     def changed(value: object) -> object:
