@@ -15,6 +15,7 @@ from bleepstore.core.lifecycle.preview import next_actions
 from bleepstore.core.mode import Effect
 from bleepstore.domain.config.lifecycle import Configuration, Verdict, check
 from bleepstore.domain.errors import S3Error
+from bleepstore.iceberg import expiry
 from bleepstore.observe.terminal import printable
 from bleepstore.util.text_files import read_bytes
 
@@ -50,10 +51,13 @@ def preview(invocation: Invocation) -> int:
                 print(f"{short_date(verdict.due_ms)}  {_action_label(verdict)}  {printable(name)}  ({why})")
                 is_due = action.is_due(store.date_ms())
                 now, later = now + is_due, later + (not is_due)
+            warnings = expiry.warnings(store, bucket, rules)
             is_paused = store.mode.refusal(Effect.PURGE)
         except S3Error as error:
             return print_error(error, bucket)
     sys.stdout.flush()  # keeps the summary last when both streams go to one file or pipe
+    for warning in warnings:
+        print(f"warning: {printable(warning)}", file=sys.stderr)
     if is_paused:
         print("preview: all rules pause while deletes are suspended, until `bleepstore fsck --adopt`", file=sys.stderr)
     print(f"preview: {now} due now, {later} later", file=sys.stderr)

@@ -24,6 +24,7 @@ from bleepstore.console.buckets import (
     settings,
     web,
 )
+from bleepstore.console.catalog import views as catalog
 from bleepstore.console.errors import Failure
 from bleepstore.console.form_parser import FormRequest
 from bleepstore.console.history import jobs, past, trash
@@ -55,7 +56,7 @@ ASSET_AGE_S: Final = 86_400
 _PAGES: Final = (login, openid, home, origins, jobs, users, groups, keys, policies, overview, traffic)
 _BUCKET_PAGES: Final = (
     browse, past, search, uploads, downloads, bulk, details, versions, preview, share,
-    settings, public, web, lifecycle, notifications, replication, rules, trash,
+    settings, public, web, lifecycle, notifications, replication, rules, trash, catalog,
 )  # fmt: skip
 
 _log = logging.getLogger("bleepstore.console")

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from bleepstore.console.forms import fingerprint
 from tests.api.console.browser import Tab, launched
+from tests.api.console.catalog import Lake
 from tests.api.console.history import damaged, delete, remove_by_force, run, unfinished_fork, with_trash
 from tests.api.console.site import ROOT, ConsoleServer, at, in_folder, settings
 from tests.support.bucket_jobs import BucketJobs
@@ -149,6 +150,15 @@ PAGES = {
     "restore-preview": _job("Restore photos"),
     "bucket-restore": _job("Restore old-site"),
     "past-by-trash": (at("photos", "/past", time="1s"),),
+    "lake": (at("lake"),),
+    "namespaces": (at("lake", "/tables"),),
+    "namespace": (at("lake", "/tables", path="sales/"),),
+    "iceberg-table": (at("lake", "/table", path="sales/orders"),),
+    "iceberg-view": (at("lake", "/table", path="sales/abroad"),),
+    "dangerous-rule": (
+        at("lake", "/settings/lifecycle"),
+        lambda tab: tab.submit("Add rule", {"Name": "all", "Objects": "30"}, "Preview", "Due at once"),
+    ),
     "bucket-jobs": ("/bucket-jobs",),
     "user": ("/user?name=weather-app",),
     "group": ("/group?name=analysts",),
@@ -227,6 +237,7 @@ def _filled(site: ConsoleServer) -> ConsoleServer:
     Jobs(site.server, "reports").run({"S3DeleteObjectTagging": {}}, rows(BUCKET, ["weather/storm.mp4"]))
     _add_history(site)
     _add_trashes(site)
+    _add_tables(site)
     client = site.client()
     site.bucket(dict.fromkeys(("drafts/a", "manual/v1/a", "press/logos/a", "robots.txt"), b""), name="website")
     site.s3.put_object(Bucket="website", Key="index.html", ACL="public-read")
@@ -266,6 +277,13 @@ def _add_trashes(site: ConsoleServer) -> None:
     remove_by_force(site, with_trash(site, name="old-site"))
     for bucket in ("photos", "old-site"):
         run(site.client(), at(bucket, "/trash/restore"))
+
+
+def _add_tables(site: ConsoleServer) -> None:
+    lake = Lake(site, "sales", "sales.north", name="lake")
+    lake.table("sales.orders", 3, properties={"write.parquet.compression-codec": "zstd"})
+    lake.view("sales.abroad")
+    lake.set_rules(tidy={"Filter": {"Prefix": "sales/orders"}})
 
 
 def main(directory: str, *names: str) -> None:

@@ -12,6 +12,7 @@ from lxml import etree
 
 from bleepstore.console import forms, gateway, xml
 from bleepstore.console.buckets.rules import Setting
+from bleepstore.console.catalog.warnings import lifecycle_warnings
 from bleepstore.console.errors import Failure, attempt, reworded
 from bleepstore.console.forms import fingerprint
 from bleepstore.console.objects import reach
@@ -48,7 +49,8 @@ class Forecast:
 @bp.get("/settings/lifecycle")
 def page(bucket: str) -> str:
     rules = attempt(Setting(bucket, "lifecycle").read)
-    return render("buckets/lifecycle", bucket=bucket, can=reach.in_folder(bucket, ""), rules=rules)
+    can = reach.in_folder(bucket, "")
+    return render("buckets/lifecycle", bucket=bucket, can=can, rules=rules, warnings=lifecycle_warnings(bucket))
 
 
 @bp.post("/settings/lifecycle/preview")
@@ -67,6 +69,7 @@ def preview(bucket: str) -> str:
         bucket=bucket,
         forecast=forecast,
         is_new=is_new,
+        warnings=lifecycle_warnings(bucket, new_rules=rules) if is_new else [],  # the page has the others
         examined_max=EXAMINED_MAX,
         previewed=fingerprint(document[0]),
     )

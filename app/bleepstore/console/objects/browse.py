@@ -58,6 +58,7 @@ def folder(bucket: str) -> str | Response:
         prefix=prefix,
         page=page,
         can=can,
+        has_catalog=bool(attempt(reach.in_catalog, bucket)),
         exposures={} if isinstance(page, Failure) else anonymous.of_rows(bucket, [each.key for each in page.rows]),
         is_indexing=is_indexing,
         is_unfinished=job_id and (is_unavailable or may("admin:ForkBucket")),

@@ -28,7 +28,7 @@ from bleepstore.domain.policy.model import Statement
 from bleepstore.domain.policy.patterns import Pattern
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.trash import trash_in
-from bleepstore.domain.types import Bucket, Versioning
+from bleepstore.domain.types import Bucket, ListQuery, Versioning
 from bleepstore.runtime import paced
 from bleepstore.s3.access.authorize import PolicyContext
 from bleepstore.s3.request import S3Request
@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 
 BUCKETS_MAX: Final = 1_000  # that are examined for the start page
 FOLDERS_MAX: Final = 100  # in each bucket
+CATALOG: Final = ".iceberg/"  # `iceberg.names.ROOT`, whose package must not be loaded for a bucket without tables
 
 _SETTINGS: Final = (
     "s3:GetBucketVersioning", "s3:GetBucketPolicy", "s3:GetBucketCORS", "s3:GetBucketWebsite", "s3:DeleteBucket",
@@ -142,6 +143,25 @@ def in_folder(bucket: str, prefix: str) -> Reach:
     return gateway.run("ConsolePermissions", "", gateway.target(bucket), view)
 
 
+def in_catalog(bucket: str) -> list[str]:
+    """Return the folder of the bucket's Iceberg catalogue, or else those of the namespaces that the visitor may list."""
+
+    def view(request: S3Request) -> list[str]:
+        if not _has_objects(request, CATALOG):
+            return []
+        if _may(request, "s3:ListBucket", request.bucket, CATALOG):
+            return [CATALOG]
+        paths = (each for each in _named_paths(request, request.bucket) if each.startswith(CATALOG))
+        return [each for each in _folders(request, request.bucket, paths) if sees_objects(request, each)]
+
+    return gateway.run("ConsolePermissions", "", gateway.target(bucket), view)
+
+
+def sees_objects(request: S3Request, prefix: str) -> bool:
+    """Return whether the visitor may list a prefix, and would find something there."""
+    return _may(request, "s3:ListBucket", request.bucket, prefix) and _has_objects(request, prefix)
+
+
 def marks_of(names: Iterable[str]) -> dict[str, Marks]:
     def view(request: S3Request) -> dict[str, Marks]:
         found = {}
@@ -173,6 +193,11 @@ def everywhere() -> list[tuple[str, str]]:
         return found
 
     return gateway.run("ConsolePermissions", "", "/", view)
+
+
+def _has_objects(request: S3Request, prefix: str) -> bool:
+    query = ListQuery(request.bucket.name, prefix, limit=1, with_owners=False)
+    return bool(request.store.metadata.list_current(query, brief=True).entries)
 
 
 def _is_read_only(request: S3Request, bucket: Bucket) -> bool:

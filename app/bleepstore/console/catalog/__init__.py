@@ -1,0 +1,1 @@
+"""A bucket's Iceberg catalogue: its namespaces, tables and views."""
