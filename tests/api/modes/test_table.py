@@ -17,6 +17,7 @@ from bleepstore.admin.minio.operations import OPERATIONS, name_of
 from bleepstore.core import mode
 from bleepstore.core.mode import STATES, Effect, State
 from bleepstore.iam.actions import ACTIONS
+from bleepstore.iceberg import operations as iceberg
 from bleepstore.s3 import views
 from bleepstore.s3.batch import views as jobs
 from bleepstore.s3.routing.router import REPLICATION_REQUEST
@@ -34,7 +35,7 @@ from tests.support.servers import RunningServer
 
 COLUMNS = {"Reads": Effect.READ, "Changes": Effect.CHANGE, "Sending": Effect.SEND, "Purging": Effect.PURGE,
            "Background tasks": Effect.TASK}  # fmt: skip
-QUERIES_BY_POST = {"SelectObjectContent", "DownloadListedObjects"}
+QUERIES_BY_POST = {"SelectObjectContent", "DownloadListedObjects", "GetToken", "ReportMetrics"}
 ABOUT_THE_SERVER = re.compile(r"/admin/(status|config|metrics|storage/status|cluster/.*|requests/.*)")
 CONTROL = {"x-amz-account-id": "000000000000"}
 
@@ -82,6 +83,9 @@ def routes() -> Iterator[Route]:
     for path, each in OPERATIONS.items():
         kinds = Effect.NONE if path in ("info", "trace") else by_method(each.method)
         yield Route(name_of(path), kinds, each.method, f"/minio/admin/v3/{path}", {}, "minio")
+    for each in iceberg.OPERATIONS:
+        kinds = Effect.READ if each.name in QUERIES_BY_POST else by_method(each.method)
+        yield Route(each.name, kinds, each.method, f"/_iceberg/v1/{re.sub(r'{[a-z]+}', 'bucket', each.path)}", {})
     for each in operations().values():
         kinds = by_method(each.method) | (Effect.SEND if each.name == "ResendDeadLetter" else 0)
         kinds &= ~Effect.READ if ABOUT_THE_SERVER.fullmatch(each.path) else kinds
