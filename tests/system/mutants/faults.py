@@ -29,6 +29,7 @@ from bleepstore.core.objects import ingest, write as objects
 from bleepstore.domain.errors import BlobMissing, IncompleteBody, PreconditionFailed
 from bleepstore.domain.names import canonical_id
 from bleepstore.domain.principals import Principal
+from bleepstore.iceberg.catalog import Catalog
 from bleepstore.metadata.sql import objects as mutations
 from bleepstore.metadata.sql.generations import GenerationCounters
 from bleepstore.metadata.sqlite import readers
@@ -332,6 +333,36 @@ def conditions_are_looked_at_first() -> None:
     _put(SqliteStore, publish=look_then_publish)
 
 
+def if_match_is_ignored() -> None:
+    """Write without checking If-Match. The first such write waits for a second one, so that one of the two is lost."""
+    publish, arrived = SqliteStore.publish, []
+
+    def publish_anyway(self: Any, new: Any, condition: Any, op_id: str) -> Any:
+        if condition is None or not condition.if_match:
+            return publish(self, new, condition, op_id)
+        arrived.append(op_id)
+        while len(arrived) < 2:
+            runtime.sleep(POLL_S)
+        return publish(self, new, None, op_id)
+
+    _put(SqliteStore, publish=publish_anyway)
+
+
+def applied_writes_are_refused() -> None:
+    """Apply the first write with If-Match, and make the Iceberg catalogue believe that its condition has failed."""
+    publish, refused = SqliteStore.publish, []
+
+    def publish_and_refuse(self: Any, new: Any, condition: Any, op_id: str) -> Any:
+        published = publish(self, new, condition, op_id)
+        if condition is not None and condition.if_match and not refused:
+            refused.append(op_id)
+            raise PreconditionFailed
+        return published
+
+    _put(SqliteStore, publish=publish_and_refuse)
+    _put(Catalog, _has_happened=lambda *_: False)
+
+
 def completes_are_not_fenced() -> None:
     """Commit CompleteMultipartUpload without checking that the upload is still open.
 
@@ -483,6 +514,8 @@ FAULTS: dict[str, Callable[[], None]] = {
         aws_chunks_need_no_end,
         digests_are_not_compared,
         conditions_are_looked_at_first,
+        if_match_is_ignored,
+        applied_writes_are_refused,
         completes_are_not_fenced,
         reads_are_remembered,
         listings_are_remembered,

@@ -55,7 +55,11 @@ class Wire:
             plain.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, receive_buffer)
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         plain.settimeout(TIMEOUT_S)
-        plain.connect(("127.0.0.1", port))
+        try:
+            plain.connect(("127.0.0.1", port))
+        except OSError:
+            plain.close()
+            raise
         self.sock = tls.wrap_socket(plain, server_hostname="localhost") if tls else plain
         self.rest = b""
 
