@@ -243,8 +243,11 @@ def rclone(directory: Path, program: str, served: Path, *, is_writable: bool = F
 
 
 @contextmanager
-def seaweedfs(directory: Path, program: str) -> Iterator[Server]:
-    """Run SeaweedFS's master, volume server, filer and S3 gateway in one process, on loopback and without telemetry."""
+def seaweedfs(directory: Path, program: str, iceberg_port: int = 0) -> Iterator[Server]:
+    """Run SeaweedFS's master, volume server, filer and S3 gateway in one process, on loopback and without telemetry.
+
+    It serves its Iceberg catalogue only if `iceberg_port` is given.
+    """
     secret_key = secrets.token_hex(16)
     user = {"name": "bench", "credentials": [{"accessKey": ACCESS_KEY, "secretKey": secret_key}], "actions": ["Admin"]}
     (directory / "s3.json").write_text(json.dumps({"identities": [user]}))
@@ -254,8 +257,8 @@ def seaweedfs(directory: Path, program: str) -> Iterator[Server]:
     command = [
         program, "server", "-dir=data", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
         "-volume.preStopSeconds=0", "-volume.max=500",  # every bucket takes several volumes
-        "-s3", "-s3.config=s3.json", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock",
-        *(f"-{name}={port}" for name, port in ports.items()),
+        "-s3", "-s3.config=s3.json", "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock",
+        f"-s3.port.iceberg={iceberg_port}", *(f"-{name}={port}" for name, port in ports.items()),
     ]  # fmt: skip
     try:
         with _process(command, directory, {}, ports["s3.port"]) as pid:
