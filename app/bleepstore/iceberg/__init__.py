@@ -6,7 +6,8 @@
 | `tokens`, `credentials` | Bearer tokens, and S3 credentials for one table |
 | `catalog`, `namespaces` | The operations, as sequences of S3 requests |
 | `names`, `pointers`, `files`, `objects` | The objects and their keys |
-| `tables`, `views`, `schemas`, `commits`, `shapes` | Iceberg's metadata and the rules for changing it. They do no I/O |
+| `tables`, `table_steps`, `views`, `schemas`, `commits`, `shapes` | Iceberg's metadata and the rules for changing it. They do no I/O |
+| `expiry` | The warning about lifecycle rules |
 
 See specs/iceberg.md.
 """

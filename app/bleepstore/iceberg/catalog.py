@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import chain
 from typing import Final, NamedTuple
@@ -99,23 +99,22 @@ class Catalog:
     def commit(self, name: Name, request: Json) -> Loaded:
         """Raises: CommitFailedException only if nothing was committed, and CommitStateUnknownException in doubt."""
         kind = self._kind
-        with closing(self._attempts(name)) as attempts:
-            for _ in attempts:
-                pointer, earlier = loaded = self.load(name)
-                self._require_own(name, pointer)
-                with _stored(name, pointer):
-                    base = earlier.metadata(kind)
-                size_bytes = self._request_bytes + len(earlier.text) // 16  # most of the file is not looked at
-                metadata = files.sized(size_bytes, kind.commit, base, request, self._now_ms, pointer.file)
-                if metadata is base:
-                    return loaded
-                location = metadata["location"]
-                folder = files.folder_for(self._bucket, location, self._key_of(name, pointer).rpartition("/")[0])
-                is_managed = pointer.is_managed and location == pointer.location
-                following = pointer._replace(number=pointer.number + 1, location=location, is_managed=is_managed)
-                if committed := self._publish(name, following, folder, File.of(metadata, kind, earlier)):
-                    self._tidy(folder, tables.obsolete_files(base, metadata) if kind is TABLE else [])
-                    return committed
+        for _ in self._attempts(name):
+            pointer, earlier = loaded = self.load(name)
+            self._require_own(name, pointer)
+            with _stored(name, pointer):
+                base = earlier.metadata(kind)
+            size_bytes = self._request_bytes + len(earlier.text) // 16  # most of the file is not looked at
+            metadata = files.sized(size_bytes, kind.commit, base, request, self._now_ms, pointer.file)
+            if metadata is base:
+                return loaded
+            location = metadata["location"]
+            folder = files.folder_for(self._bucket, location, self._key_of(name, pointer).rpartition("/")[0])
+            is_managed = pointer.is_managed and location == pointer.location
+            following = pointer._replace(number=pointer.number + 1, location=location, is_managed=is_managed)
+            if committed := self._publish(name, following, folder, File.of(metadata, kind, earlier)):
+                self._tidy(folder, tables.obsolete_files(base, metadata) if kind is TABLE else [])
+                return committed
         raise _busy(name)
 
     def rename(self, source: Name, target: Name) -> None:
@@ -242,7 +241,8 @@ class Catalog:
             with suppress(Refused):
                 self._objects.delete_all(own[:PAGE_MAX])
 
-    def _attempts(self, name: Name) -> Generator[None]:
+    def _attempts(self, name: Name) -> Iterator[None]:
+        """Loop over the result directly, so that leaving the loop ends the turn."""
         turns = _turns.setdefault((self._bucket, name), Turns())
         yield from turns.attempts(ATTEMPTS_MAX)
 

@@ -45,21 +45,23 @@ class File:
     @classmethod
     def of(cls, metadata: Json, kind: Kind, earlier: File | None = None) -> File:
         """Encode metadata, reusing the text of what `earlier` has too. Raises: BadRequestException."""
-        fields = {name: _encode_field(name, value, earlier) for name, value in metadata.items()}
+        fields = {
+            name: (earlier and cls._extended(earlier, name, value)) or shapes.encode({name: value})[1:-1]
+            for name, value in metadata.items()
+        }
         text = b"{%b}" % b",".join(fields.values())
         if len(text) > FILE_MAX_BYTES:
             raise BadRequestException(f"The metadata would exceed {FILE_MAX_BYTES >> 20} MiB. Expire some snapshots.")
         return cls(text, metadata, kind, fields)
 
-
-def _encode_field(name: str, value: Any, earlier: File | None) -> bytes:
-    if earlier is not None and (text := earlier._fields.get(name)) is not None:
-        former = earlier._parsed.get(name)
-        if value == former:
+    def _extended(self, name: str, value: Any) -> bytes | None:
+        """Return the text of a field that is as in this file, or has only grown at its end."""
+        text, former = self._fields.get(name), self._parsed.get(name)
+        if text is None or value == former:
             return text
         if type(value) is list and former and value[: len(former)] == former:
             return b"%b,%b" % (text[:-1], shapes.encode(value[len(former) :])[1:])
-    return shapes.encode({name: value})[1:-1]
+        return None
 
 
 def sized[R](size_bytes: int, function: Callable[..., R], *args: Any) -> R:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from bleepstore.iceberg import shapes, tables, views
+from bleepstore.iceberg import shapes, table_steps, tables, views
 from bleepstore.iceberg.commits import Rules
 from bleepstore.iceberg.errors import (
     BadRequestException,
@@ -41,7 +41,7 @@ class Kind(NamedTuple):
 
 TABLE: Final = Kind(
     title="Table", content_type="application/vnd.bleepstore.iceberg-table+json", uuid_field="table-uuid",
-    absent=NoSuchTableException, rules=tables.RULES, create_shape=tables.CREATE, creation=tables.creation,
+    absent=NoSuchTableException, rules=table_steps.RULES, create_shape=tables.CREATE, creation=tables.creation,
     create=tables.create, commit=tables.commit, read=tables.read,
 )  # fmt: skip
 VIEW: Final = Kind(

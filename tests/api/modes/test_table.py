@@ -133,7 +133,8 @@ def test_a_state_refuses_exactly_the_routes_that_the_manual_says(site: SimpleNam
         says_so = route.method == "HEAD" or any(each.reason[:40].encode() in reply.body for each in states)
         is_mc = route.place == "minio" and state is not mode.RESTORED
         is_refused = says_so and reply.status == (409 if is_mc else 400 if state is mode.RESTORED else 503)
-        if is_refused != bool(route.kinds & refused_by(state)):
+        needs_session = route.name == "GetToken" and state is mode.SALVAGED  # which serves only root's own key
+        if is_refused != (needs_session or bool(route.kinds & refused_by(state))):
             wrong.append(f"{route.method} {route.target}: {reply.status} {reply.body[:200]!r}")
         if not is_refused and (route.method, route.target) == ("DELETE", "/bucket/k"):
             put_object()

@@ -4,7 +4,7 @@ from copy import deepcopy
 
 import pytest
 
-from bleepstore.iceberg import commits, schemas, shapes, tables
+from bleepstore.iceberg import commits, schemas, shapes, table_steps, tables
 from bleepstore.iceberg.errors import BadRequestException, CommitFailedException
 from tests.support.cases import for_each
 from tests.support.iceberg import SCHEMA, append, set_properties
@@ -28,7 +28,9 @@ def new(version=2, schema=SCHEMA, **fields):
 
 
 def commit(table, request, now_ms=NOW):
-    return tables.commit(table, shapes.checked(deepcopy(request), tables.RULES.shape, "It"), now_ms, "s3://b/old.json")
+    return tables.commit(
+        table, shapes.checked(deepcopy(request), table_steps.RULES.shape, "It"), now_ms, "s3://b/old.json"
+    )
 
 
 def do(action, **fields):
