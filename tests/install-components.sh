@@ -9,7 +9,7 @@ umask 022
 ALL="strace openssl curl postgres rqlite rqlite-stock redis aws mc minio minio-2023 rclone helm opentofu vault node azurite fake-gcs-server
      bindfs chromium docker-compose nginx prometheus restic s3cmd s3fs wrk rabbitmq kafka nats ip iptables grpcurl axe
      garage seaweedfs pythons ext4 xfs bun clickhouse hadoop java-sdk litestream minio-java mountpoint pgbackrest
-     registry s5cmd actionlint versitygw"
+     registry s5cmd actionlint versitygw duckdb-iceberg pyiceberg spark"
 APPLICATIONS=tests/clients/applications/programs
 
 install() {
@@ -21,6 +21,7 @@ install() {
     azurite) npm_packages tests/support/azurite .tools/azurite ;;
     bun) npm_packages $APPLICATIONS/bun .tools/bun ;;
     clickhouse) python_packages clickhouse chdb-core==26.12.0 ;;
+    duckdb-iceberg) duckdb_with_iceberg 2.0.0 ;;
     ext4) debian mkfs.ext4 e2fsprogs ;;
     fake-gcs-server) go_program fake-gcs-server '' go install github.com/fsouza/fake-gcs-server@v1.56.1 ;;
     garage) conda garage garage=2.2.0 ;;
@@ -41,6 +42,7 @@ install() {
     pgbackrest) pgbackrest_with_postgres ;;
     postgres) postgres postgres 17.10 ;;
     prometheus) unpacked prometheus usr/bin/prometheus ;; # with promtool
+    pyiceberg) python_packages pyiceberg 'pyiceberg[pyarrow,pyiceberg-core,rest-sigv4]==0.12.0' ;;
     pythons) conda python3.14 'python=3.14.*=*_cp314' pip; conda python3.15 'python=3.15.*=*_cp315' pip ;;
     rabbitmq) conda rabbitmq rabbitmq-server=4.2.5 ;;
     rclone) conda rclone rclone=1.73.3 ;;
@@ -50,6 +52,7 @@ install() {
     rqlite-stock) stock_rqlite ;;
     s5cmd) conda s5cmd s5cmd=2.3.0 ;;
     seaweedfs) conda seaweedfs seaweedfs=4.18 ;;
+    spark) spark ;;
     vault) conda vault vault=1.21 ;;
     versitygw) go_program versitygw '' go install github.com/versity/versitygw/cmd/versitygw@v1.7.0 ;;
     xfs) debian mkfs.xfs xfsprogs ;;
@@ -141,6 +144,19 @@ redis() {
   debian redis-check-rdb redis-tools
   mkdir -p .tools/redis/bin
   ln -sf "$(command -v redis-check-rdb)" .tools/redis/bin/redis-server
+}
+
+# duckdb_with_iceberg VERSION: an extension works only with the DuckDB release that it was built for.
+duckdb_with_iceberg() {
+  python_packages duckdb-iceberg "duckdb==$1" "duckdb-extension-avro==$1" "duckdb-extension-httpfs==$1" \
+    "duckdb-extension-iceberg==$1"
+}
+
+# Spark 4.1 is the latest release for which Iceberg has a runtime, and it does not run on Java 25.
+spark() {
+  python_packages spark pyspark==4.1.4
+  java_libraries spark-iceberg tests/clients/iceberg/programs/spark
+  conda java21 openjdk=21
 }
 
 # python_packages NAME PACKAGE…: installs packages into an environment of their own, because they pin other versions of

@@ -98,6 +98,9 @@ FULL = {
     "mutants": Group("system/mutants"),
     "clients": Group("clients/tools"),
     "applications": Group("clients/applications", arguments=("--timeout", "1800"), jobs_per_cpu=1),
+    "iceberg": Group(
+        "clients/iceberg api/iceberg system/iceberg unit/iceberg", arguments=("--timeout", "900"), jobs_per_cpu=1
+    ),
     "pythons": Group("packaging/pythons", arguments=("--timeout", "900"), is_serial=True),
     "helm": Group("packaging/helm"),
     "prometheus": Group("system/prometheus"),

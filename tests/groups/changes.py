@@ -25,7 +25,8 @@ AFFECTED = {
     "app/bleepstore/grpc_api": "server security clients",
     "app/bleepstore/healing": "server released reliability mutants *cluster* power tiering on-erasure",
     "app/bleepstore/history": "history trash released s3 security console mutants cluster",
-    "app/bleepstore/iam": "security clients console",
+    "app/bleepstore/iam": "security clients console iceberg",
+    "app/bleepstore/iceberg": "iceberg console security",
     "app/bleepstore/jobs": "s3 security released reliability clients",
     "app/bleepstore/origins": "origins released s3 s3-gateway console moving-in reliability mutants",
     "app/bleepstore/replication": "s3 security released reliability clients moving-in",
@@ -33,6 +34,7 @@ AFFECTED = {
     "app/bleepstore/testing": "moving-in pythons",
     "app/bleepstore/tiering": "contract s3 released power tiering on-tiered",
     "docs/site": "pages",
+    "examples/lake": "iceberg",
     "helm": "helm prometheus kubernetes",
     "loadtests": "helm prometheus applications",
     "release": "image security pythons",
@@ -40,6 +42,7 @@ AFFECTED = {
     ".github": "",
     "Dockerfile": "image kubernetes",
     "tests/clients/applications": "applications",
+    "tests/clients/iceberg": "iceberg",
     "tests/limits": "",
 }
 _IMPORT = re.compile(r"from (tests[\w.]*) import (\([^)]*\)|.*)")

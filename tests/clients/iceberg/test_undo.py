@@ -1,0 +1,60 @@
+"""The manual's commands bring back a purged table, and a fork's tables are read-only."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.api.history.scene import moment
+from tests.clients.iceberg import manual
+from tests.clients.iceberg.lake import BUCKET, Client, ClientError, Lake, prefix_of, rows_of, running_lake
+from tests.support.commands import command
+
+
+@pytest.fixture
+def lake(tmp_path: Path) -> Iterator[Lake]:
+    with running_lake(tmp_path) as running:
+        yield running
+
+
+@pytest.fixture
+def pyiceberg(lake: Lake) -> Iterator[Client]:
+    with lake.pyiceberg(lake.root) as client:
+        yield client
+
+
+@pytest.mark.parametrize("protection", ["trash", "versioning"])
+def test_a_purged_table_comes_back_and_other_tables_stay(lake: Lake, pyiceberg: Client, protection: str) -> None:
+    from_trash, by_rewind = manual.blocks("Get a dropped table back", "sh")
+    if protection == "trash":
+        command(lake.server, "admin", "trash", "set", BUCKET, "--keep", "7d")
+    else:
+        lake.s3.put_bucket_versioning(Bucket=BUCKET, VersioningConfiguration={"Status": "Enabled"})
+    pyiceberg(manual.blocks("PyIceberg", "python")[1])
+    pyiceberg("other = catalog.create_table('sales.other', rows.schema)")
+    expected, prefix = rows_of(pyiceberg, "sales.orders"), prefix_of(pyiceberg, "sales.orders")
+    then = moment()
+    pyiceberg("catalog.purge_table('sales.orders'); other.append(rows)")
+    assert lake.keys(prefix) == set()
+
+    for line in (from_trash if protection == "trash" else by_rewind).splitlines():
+        command(lake.server, *shlex.split(line.replace("2026-03-01T14:30:00Z", then))[1:])
+
+    assert rows_of(pyiceberg, "sales.orders") == rows_of(pyiceberg, "sales.other") == expected
+    pyiceberg("catalog.load_table('sales.orders').append(rows)")
+    assert rows_of(pyiceberg, "sales.orders") == sorted(expected * 2)
+
+
+def test_a_fork_cannot_change_the_tables_of_its_source(lake: Lake, pyiceberg: Client) -> None:
+    pyiceberg(manual.blocks("PyIceberg", "python")[1])
+    expected, before = rows_of(pyiceberg, "sales.orders"), lake.keys("")
+    command(lake.server, "admin", "buckets", "fork", BUCKET, "trial")
+    with lake.pyiceberg(lake.root, warehouse="trial") as fork:
+        assert rows_of(fork, "sales.orders") == expected
+        for attempt in ("table.append(table.scan().to_arrow())", "catalog.purge_table('sales.orders')"):
+            with pytest.raises(ClientError):
+                fork(f"table = catalog.load_table('sales.orders'); {attempt}")
+    assert lake.keys("") == before
