@@ -199,16 +199,17 @@ class Catalog:
 
     def _publish(self, name: Name, pointer: Pointer, folder: str, file: File) -> Loaded | None:
         """Write a file, and make the pointer name it. Return None if another change came first."""
-        pointer.encode()
-        key = files.write(self._objects, folder, pointer.number, file)
+        key = files.new_key(folder, pointer.number)
         pointer = pointer._replace(file=f"s3://{self._bucket}/{key}")
+        pointer.encode()  # it may be too long
+        version_id = self._objects.put(key, file.text)
         try:
             is_swapped = self._swap(name, pointer)
         except Refused:
-            self._tidy(folder, [pointer.file])
+            self._objects.withdraw(key, version_id)
             raise
         if not is_swapped and not self._has_happened(name, pointer):
-            self._tidy(folder, [pointer.file])
+            self._objects.withdraw(key, version_id)
             return None
         files.remember(self._objects, key, file)
         return Loaded(pointer, file)

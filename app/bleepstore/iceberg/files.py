@@ -82,11 +82,8 @@ def read(objects: Objects, key: str) -> File | None:
     return found
 
 
-def write(objects: Objects, folder: str, number: int, file: File) -> str:
-    """Store a file under a new key, and return that."""
-    key = f"{folder}/{number:05}-{uuid4()}.metadata.json"
-    objects.put(key, file.text)
-    return key
+def new_key(folder: str, number: int) -> str:
+    return f"{folder}/{number:05}-{uuid4()}.metadata.json"
 
 
 def folder_for(bucket: str, location: str, otherwise: str) -> str:

@@ -45,8 +45,13 @@ def dotted(levels: Namespace) -> str:
 
 
 def folder_of(namespace: Namespace) -> str:
-    """Return the key of a namespace's properties, which is also the prefix of everything in it."""
+    """Return the prefix of everything in a namespace."""
     return f"{ROOT}{path_of(namespace)}/" if namespace else ROOT
+
+
+def key_of(namespace: Namespace) -> str:
+    """Return the key of a namespace's properties. It is not the folder's, which file systems and copying tools lose."""
+    return f"{folder_of(namespace)}.namespace"
 
 
 def path_of(levels: Namespace) -> str:

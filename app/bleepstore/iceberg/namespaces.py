@@ -43,16 +43,16 @@ class Page(NamedTuple):
 
 def create(objects: Objects, namespace: Namespace, properties: Json) -> None:
     data = _encode(properties)
-    if _first_keys(objects, namespace) or not objects.replace(names.folder_of(namespace), None, data):
+    if _first_keys(objects, namespace) or not objects.replace(names.key_of(namespace), None, data):
         raise AlreadyExistsException(f"Namespace already exists: {names.dotted(namespace)}")
 
 
 def load(objects: Objects, namespace: Namespace) -> tuple[Json, str | None]:
     """Return the properties, and the ETag of their object if there is one. Raises: NoSuchNamespaceException."""
-    key = names.folder_of(namespace)
+    key = names.key_of(namespace)
     stored = objects.get(key, PROPERTIES_MAX_BYTES)
     if stored is not None:
-        return shapes.checked(shapes.decode(stored.data or b"{}", key), PROPERTIES, key), stored.etag
+        return shapes.checked(shapes.decode(stored.data, key), PROPERTIES, key), stored.etag
     if not _first_keys(objects, namespace):
         raise _missing(namespace)
     return {}, None
@@ -72,18 +72,19 @@ def update(objects: Objects, namespace: Namespace, updates: Json, removals: list
             "missing": [name for name in removed if name not in before],
         }
         shapes.encode(result)  # a response that cannot be sent must not follow a change
-        if after == before or objects.replace(names.folder_of(namespace), etag, _encode(after)):
+        if after == before or objects.replace(names.key_of(namespace), etag, _encode(after)):
             return result
     raise CommitFailedException("Other requests keep changing the namespace. Try again.")
 
 
 def drop(objects: Objects, namespace: Namespace) -> None:
-    folder, keys = names.folder_of(namespace), _first_keys(objects, namespace)
+    keys = _first_keys(objects, namespace)
     if not keys:
         raise _missing(namespace)
-    if keys != [folder]:
-        raise NamespaceNotEmptyException(f"Namespace {names.dotted(namespace)} is not empty. It has {keys[-1]}.")
-    objects.send("DELETE", folder).read()
+    if others := set(keys) - {names.folder_of(namespace), names.key_of(namespace)}:
+        raise NamespaceNotEmptyException(f"Namespace {names.dotted(namespace)} is not empty. It has {min(others)}.")
+    for key in keys:
+        objects.send("DELETE", key).read()
 
 
 def contents(objects: Objects, namespace: Namespace, kind: Kind | None, paging: Paging) -> Page:
@@ -114,11 +115,11 @@ def _keys_of(page: ListingPage, kind: Kind) -> Iterator[str]:
 
 
 def _first_keys(objects: Objects, namespace: Namespace) -> list[str]:
-    return [item.key for item in next(objects.pages(names.folder_of(namespace), ("max-keys", "2"))).items()]
+    return [item.key for item in next(objects.pages(names.folder_of(namespace), ("max-keys", "3"))).items()]
 
 
 def _encode(properties: Json) -> bytes:
-    data = shapes.encode(properties) if properties else b""  # an empty object is what tools take for a folder
+    data = shapes.encode(properties)
     if len(data) > PROPERTIES_MAX_BYTES:
         raise BadRequestException(f"A namespace's properties must not exceed {PROPERTIES_MAX_BYTES >> 20} MiB.")
     return data

@@ -8,6 +8,7 @@ from __future__ import annotations
 import hashlib
 from base64 import b64encode
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
@@ -32,7 +33,6 @@ Pairs = Iterable[tuple[str, str]]
 class Stored(NamedTuple):
     data: bytes
     etag: str
-    content_type: str
 
 
 class Objects:
@@ -57,10 +57,20 @@ class Objects:
         if int(found.headers["content-length"]) > max_bytes:
             found.body.close()
             raise BadRequestException(f"The object {shown(key, 1_024)} is larger than {max_bytes:,} bytes.")
-        return Stored(found.read(), found.headers["etag"], found.headers.get("content-type", ""))
+        return Stored(found.read(), found.headers["etag"])
 
-    def put(self, key: str, data: bytes, content_type: str = "application/json") -> None:
-        self.send("PUT", key, headers=[("content-type", content_type)], body=data).read()
+    def put(self, key: str, data: bytes) -> str | None:
+        """Return the new version's id, if the bucket has versioning."""
+        response = self.send("PUT", key, headers=[("content-type", "application/json")], body=data)
+        response.read()
+        return response.headers.get("x-amz-version-id")
+
+    def withdraw(self, key: str, version_id: str | None) -> None:
+        """Undo a `put` as far as the caller's rights and the bucket's locks allow."""
+        for query in (urlencode({"versionId": version_id}), "") if version_id else ("",):
+            with suppress(Refused):
+                self.send("DELETE", key, query).read()
+                return
 
     def replace(self, key: str, etag: str | None, data: bytes, content_type: str = "application/json") -> bool:
         """Write an object if it has this ETag, or with None if it does not exist. Return whether that was so."""

@@ -16,7 +16,7 @@ from bleepstore.iceberg.errors import (
 )
 from bleepstore.iceberg.names import Name
 from bleepstore.iceberg.objects import Objects
-from bleepstore.iceberg.shapes import COUNT, FLAG, NAME, Json, Shape, record
+from bleepstore.iceberg.shapes import COUNT, FLAG, NAME, Json, Shape, one_of, record
 
 POINTER_MAX_BYTES: Final = 16 << 10
 
@@ -50,11 +50,12 @@ VIEW: Final = Kind(
     create=views.create, commit=views.commit, read=views.read,
 )  # fmt: skip
 _FIELDS: Final = {"metadata-location": NAME, "number": COUNT, "location": NAME, "bucket": NAME, "is-managed": FLAG}
-_SHAPE: Final = record(_FIELDS)
+_KINDS: Final = {"table": TABLE, "view": VIEW}
+_SHAPE: Final = record({**_FIELDS, "type": one_of(*_KINDS)})
 
 
 def kind_of(content_type: str) -> Kind:
-    """Tools that copy objects may lose the content type. Tables are what must survive that."""
+    """Tell the kind from a listing. A copy may have lost its content type, and is then more likely a table."""
     return VIEW if content_type == VIEW.content_type else TABLE
 
 
@@ -69,7 +70,7 @@ class Pointer(NamedTuple):
 
     def encode(self) -> bytes:
         """Raises: BadRequestException."""
-        data = shapes.encode(dict(zip(_FIELDS, self, strict=False)))
+        data = shapes.encode(dict(zip(_FIELDS, self, strict=False)) | {"type": self.kind.title.lower()})
         if len(data) > POINTER_MAX_BYTES:
             raise BadRequestException("The location is too long.")
         return data
@@ -85,7 +86,7 @@ def find(objects: Objects, name: Name) -> Pointer | None:
         fields = shapes.checked(shapes.decode(stored.data, key), _SHAPE, key)
     except BadRequestException as error:
         raise ServiceFailureException(f"The pointer of {name} is damaged. {error.message}") from None
-    return Pointer._make((*(fields[each] for each in _FIELDS), kind_of(stored.content_type), stored.etag))
+    return Pointer._make((*(fields[each] for each in _FIELDS), _KINDS[fields["type"]], stored.etag))
 
 
 def require(objects: Objects, name: Name, kind: Kind) -> Pointer:

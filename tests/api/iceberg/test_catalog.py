@@ -54,7 +54,7 @@ def test_a_namespace_has_properties_and_exists_while_anything_is_in_it(catalog, 
     assert refusal(catalog.send("POST", "namespaces/sales/properties", change | {"removals": ["owner"]}))[0] == 422
     catalog.create_table("sales", "orders")
     assert refusal(catalog.send("DELETE", "namespaces/sales")) == (409, "NamespaceNotEmptyException")
-    s3.delete_object(Bucket=bucket, Key=".iceberg/sales/")  # as a drop does that has not seen the new table
+    s3.delete_object(Bucket=bucket, Key=".iceberg/sales/.namespace")  # as a drop does that has not seen the new table
     assert (catalog.send("HEAD", "namespaces/sales").status, listed(catalog)) == (204, ["orders"])
     ok(catalog.send("DELETE", ORDERS))
     for method, path in (("GET", ""), ("DELETE", ""), ("GET", "/tables"), ("GET", "/views")):

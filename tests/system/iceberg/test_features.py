@@ -13,7 +13,9 @@ from tests.conftest import StartServer
 from tests.support import comparer, replication
 from tests.support.bucket_jobs import BucketJobs
 from tests.support.commands import administered, command
+from tests.support.iceberg import Catalog, ok
 from tests.support.servers import RunningServer
+from tests.support.signing import Keys
 from tests.support.waiting import wait_until
 from tests.system.iceberg.lake import Table, expect, key_of
 
@@ -174,10 +176,16 @@ def test_a_gateway_keeps_tables_in_its_directory_but_cannot_rename_them(
     first = start_server("--gateway", str(root), workers=2)
     table = filled(first)
     expect(406, table.rename("renamed"))
+    catalog = Catalog(first.port, "lake", Keys(first.access_key, first.secret_key))
+    ok(catalog.send("POST", "namespaces", {"namespace": ["empty"], "properties": {"owner": "ann"}}))
+    catalog.create_view("sales", "recent")
     first.terminate()
-    table = table.on(start_server("--gateway", str(root)))
+    table = table.on(second := start_server("--gateway", str(root)))
     wait_until(lambda: table.load().status == 200, "the scan to find the table")
     assert_continues(table)
+    catalog = replace(catalog, port=second.port)
+    assert ok(catalog.send("GET", "namespaces/empty"))["properties"] == {"owner": "ann"}
+    ok(catalog.send("DELETE", "namespaces/sales/views/recent"))
     assert (root / "lake/.iceberg/sales/orders").is_file()
     expect(204, table.drop(purges=True))
-    assert not any(each.is_file() for each in root.glob("lake/sales/**/*"))
+    assert not any(each.is_file() for each in root.glob("lake/sales/orders-*/**/*"))

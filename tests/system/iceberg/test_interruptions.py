@@ -185,7 +185,7 @@ def test_a_commit_beyond_the_quota_changes_nothing(table: Table) -> None:
             break
         assert answer.status in (400, 403), answer
         assert "quota" in answer.json["error"]["message"].lower()
-        comparer.assert_holds(s3, table.bucket, before, [comparer.HISTORY])
+        comparer.assert_holds(s3, table.bucket, before)
     assert room_bytes
     assert history(table.metadata()) == [1, 2]
 
