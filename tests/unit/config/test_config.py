@@ -39,6 +39,7 @@ ALONE = [
         "auth.openid_keys_url",
         "storage.backends",
         "storage.origins",
+        "storage.tiered.directory",
         "server.host",
         "server.grpc_bind",  # needs an optional package
         "encryption.by_default",
