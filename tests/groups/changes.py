@@ -26,7 +26,7 @@ AFFECTED = {
     "app/bleepstore/healing": "server released reliability mutants *cluster* power tiering on-erasure",
     "app/bleepstore/history": "history trash released s3 security console mutants cluster",
     "app/bleepstore/iam": "security clients console iceberg",
-    "app/bleepstore/iceberg": "iceberg console security",
+    "app/bleepstore/iceberg": "iceberg console security released mutants",
     "app/bleepstore/jobs": "s3 security released reliability clients",
     "app/bleepstore/origins": "origins released s3 s3-gateway console moving-in reliability mutants",
     "app/bleepstore/replication": "s3 security released reliability clients moving-in",
