@@ -7,6 +7,9 @@ The exception is the row "token": its requests carry a bearer token, and its res
 
 A commit adds a snapshot, and requires that the branch has not moved. After a warm-up, the servers take turns, and the
 figures are medians. CPU time is that of the server's whole process tree.
+
+The default peer is the SeaweedFS of `make test-deps`, 4.18. It loses concurrent commits, and here it also accepts a wrong
+signature. Version 4.56 does neither, so name a recent build in SEAWEEDFS_BIN before you publish a comparison.
 """
 
 from __future__ import annotations

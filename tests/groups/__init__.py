@@ -141,7 +141,7 @@ OTHERS = {
     "ci-postgres-aws": replace(on("aws+metadata-postgres"), paths=SMOKE, marks=USUAL, is_serial=True),
     "ci-rqlite": replace(on("metadata-raft"), paths=SMOKE, marks=USUAL, is_serial=True),
     "nightly": Group(
-        f"{QUICK} clients/tools system/cluster system/migration system/reliability system/backup",
+        f"{QUICK} clients/tools system/cluster system/iceberg system/migration system/reliability system/backup",
         "not image",
         {"BLEEPSTORE_TEST_PROFILE": "nightly"},
         ("--timeout", "14400", "-k", "not mutant"),

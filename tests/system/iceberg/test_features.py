@@ -13,9 +13,7 @@ from tests.conftest import StartServer
 from tests.support import comparer, replication
 from tests.support.bucket_jobs import BucketJobs
 from tests.support.commands import administered, command
-from tests.support.iceberg import Catalog, ok
 from tests.support.servers import RunningServer
-from tests.support.signing import Keys
 from tests.support.waiting import wait_until
 from tests.system.iceberg.lake import Table, expect, key_of
 
@@ -171,21 +169,20 @@ def test_under_object_lock_a_table_changes_but_keeps_every_version(server: Runni
 def test_a_gateway_keeps_tables_in_its_directory_but_cannot_rename_them(
     start_server: StartServer, tmp_path: Path
 ) -> None:
-    """A second server, with empty metadata, finds the table in the files alone."""
+    """A second server, with empty metadata, finds the catalogue in the files alone."""
     (root := tmp_path / "root").mkdir()
     first = start_server("--gateway", str(root), workers=2)
     table = filled(first)
     expect(406, table.rename("renamed"))
-    catalog = Catalog(first.port, "lake", Keys(first.access_key, first.secret_key))
-    ok(catalog.send("POST", "namespaces", {"namespace": ["empty"], "properties": {"owner": "ann"}}))
-    catalog.create_view("sales", "recent")
+    table.catalog.create_view("sales", "totals")
+    expect(200, table.send("POST", "namespaces", {"namespace": ["empty"], "properties": {"owner": "ann"}}))
     first.terminate()
-    table = table.on(second := start_server("--gateway", str(root)))
-    wait_until(lambda: table.load().status == 200, "the scan to find the table")
+    table = table.on(start_server("--gateway", str(root)))
+    paths = (table.path, "namespaces/empty", "namespaces/sales/views/totals")
+    wait_until(lambda: all(table.send("GET", each).status == 200 for each in paths), "the scan to find the catalogue")
     assert_continues(table)
-    catalog = replace(catalog, port=second.port)
-    assert ok(catalog.send("GET", "namespaces/empty"))["properties"] == {"owner": "ann"}
-    ok(catalog.send("DELETE", "namespaces/sales/views/recent"))
+    assert expect(200, table.send("GET", "namespaces/empty"))["properties"] == {"owner": "ann"}
+    expect(204, table.send("DELETE", "namespaces/sales/views/totals"))
     assert (root / "lake/.iceberg/sales/orders").is_file()
     expect(204, table.drop(purges=True))
     assert not any(each.is_file() for each in root.glob("lake/sales/orders-*/**/*"))
