@@ -7,7 +7,7 @@
 | `catalog`, `namespaces` | The operations, as sequences of S3 requests |
 | `names`, `pointers`, `files`, `objects` | The objects and their keys |
 | `tables`, `table_steps`, `views`, `schemas`, `commits`, `shapes` | Iceberg's metadata and the rules for changing it. They do no I/O |
-| `expiry` | The warning about lifecycle rules |
+| `locations`, `expiry` | What a purge or a lifecycle rule would destroy |
 
 See specs/iceberg.md.
 """

@@ -12,7 +12,7 @@ from weakref import WeakValueDictionary
 
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import shown
-from bleepstore.iceberg import files, names, namespaces, pointers, tables
+from bleepstore.iceberg import files, locations, names, namespaces, pointers, tables
 from bleepstore.iceberg.errors import (
     AlreadyExistsException,
     BadRequestException,
@@ -30,6 +30,7 @@ from bleepstore.s3.internal_client import Refused
 
 ATTEMPTS_MAX: Final = 30
 URI_SHOWN_CHARS: Final = 1_100
+_COLLECTS: Final = "gc.enabled"  # the property that allows deleting a table's files
 
 _turns: Final = WeakValueDictionary[tuple[str, Name], Turns]()  # of the tables that this worker is changing
 
@@ -48,6 +49,18 @@ class Catalog:
 
     def load(self, name: Name) -> Loaded:
         return self._open(name, pointers.require(self._objects, name, self._kind))
+
+    def show(self, name: Name, *, only_referenced: bool) -> Loaded:
+        """Load for a client. With `only_referenced`, a table has only the snapshots that branches and tags name."""
+        pointer, file = loaded = self.load(name)
+        is_copy = pointer.bucket != self._bucket
+        if self._kind is not TABLE or not (only_referenced or is_copy):
+            return loaded
+        with _stored(name, pointer):
+            table = tables.only_referenced(file.metadata(TABLE)) if only_referenced else file.metadata(TABLE)
+            if is_copy:  # Spark would otherwise delete the original's files itself, to purge or tidy up the copy
+                table = table | {"properties": table.get("properties", {}) | {_COLLECTS: "false"}}
+            return Loaded(pointer, File.of(table, TABLE, file))
 
     def stage(self, name: Name, commit: Json) -> Loaded:
         """Return a new table or view, without storing anything. Its pointer names no file yet."""
@@ -171,13 +184,14 @@ class Catalog:
         # The table's writers can also write its pointer, and must not direct somebody else's purge at other data.
         if not pointer.is_managed or not names.could_be_default(name.namespace, key):
             reason = "the catalogue has not chosen its location for this namespace, so other data may be there"
-        elif properties.get("gc.enabled", "").lower() == "false":
-            reason = "its property gc.enabled is false"
+        elif properties.get(_COLLECTS, "").lower() == "false":
+            reason = f"its property {_COLLECTS} is false"
+        elif locations.is_shared(self._objects.store, self._bucket, f"{key}/", name.key):
+            reason = "another table or view has files in its location"
         else:
             return key
         raise BadRequestException(
-            f"{name} cannot be purged, because {reason}. Drop it without purging, and delete "
-            f"{shown(pointer.location, URI_SHOWN_CHARS)} yourself."
+            f"{name} cannot be purged, because {reason}. Drop it without purging, which keeps its files."
         )
 
     def _open(self, name: Name, pointer: Pointer) -> Loaded:

@@ -6,18 +6,16 @@ due. Transitions are harmless, because every storage class is readable without a
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from contextlib import closing
+from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.core.objects.read import chunks, open_content
 from bleepstore.core.store import Store
 from bleepstore.domain.config.lifecycle import Configuration, Rule
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.types import ListQuery, Version
-from bleepstore.iceberg import names, shapes
-from bleepstore.iceberg.pointers import POINTER_MAX_BYTES
+from bleepstore.iceberg import locations, names
 
 ENTRIES_MAX: Final = 1_000  # namespaces and pointers
 EXAMPLES_MAX: Final = 3
@@ -43,7 +41,9 @@ def warnings(
     for pointer in runtime.paced(page.entries):
         levels = [names.name_in(each) or "" for each in pointer.key.removeprefix(names.ROOT).split("/")]
         if len(levels) > 1 and all(levels) and may_read(pointer):
-            name, folders = ".".join(levels), list(_folders(store, bucket, pointer.key))
+            name, folders = ".".join(levels), []
+            with suppress(S3Error):  # an unreadable pointer must not hide the warnings about the others
+                folders = locations.folders_of(store, bucket, pointer.key)
             for rule in expiring:
                 if rule.filter.takes(pointer.key, pointer.size_bytes, pointer.tags) or _reaches(rule, folders):
                     victims[rule.id].append(name)
@@ -51,24 +51,6 @@ def warnings(
     if is_namespace and page.is_truncated:
         found.append(f"Only the first {ENTRIES_MAX:,} namespaces, tables and views were checked against the rules.")
     return found
-
-
-def _folders(store: Store, bucket: str, key: str) -> Iterator[str]:
-    """Yield a pointer's location and the folder of its metadata file, if they are in its bucket and can be read."""
-    try:
-        version = store.metadata.look_up(bucket, key, inline=True).version
-        if version is None or version.is_delete_marker or version.size_bytes > POINTER_MAX_BYTES:
-            return
-        data_key = None if version.encryption is None else store.keys.unwrap(version.encryption)
-        with closing(chunks(open_content(store, version, 0, version.size_bytes, data_key))) as body:
-            fields = shapes.decode(b"".join(body), key)
-    except S3Error:  # a damaged pointer must not hide the warnings about the others
-        return
-    written_in = str(fields.get("bucket"))  # a fork or a replica has the same keys under another name
-    if location := names.key_in(written_in, str(fields.get("location"))):
-        yield f"{location}/"
-    if file := names.key_in(written_in, str(fields.get("metadata-location"))):
-        yield file[: file.rfind("/") + 1] or file
 
 
 def _reaches(rule: Rule, folders: list[str]) -> bool:

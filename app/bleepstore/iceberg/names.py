@@ -17,7 +17,7 @@ Namespace = tuple[str, ...]
 # Clients disagree on "%", "+", ":", "?" and "#" in a location, and policies give "*" and "$" a meaning.
 # The ranges are spelt out, because keys must not depend on Python's version of Unicode.
 _UNSAFE: Final = re.compile(r"^\.|[^A-Za-z0-9_.\xa1-\ufffd\U00010000-\U0010ffff-]")
-_FORBIDDEN: Final = re.compile(r"[\0\x1f\ud800-\udfff]")
+_FORBIDDEN: Final = re.compile(r"\A\.{0,2}\Z|[\0\x1f\ud800-\udfff]")  # clients remove "." and ".." from a URL
 _S3_URI: Final = re.compile(r"s3[an]?://([^/]+)/(.+)", re.DOTALL)
 
 
@@ -56,8 +56,8 @@ def key_of(namespace: Namespace) -> str:
 
 def path_of(levels: Namespace) -> str:
     """Raises: BadRequestException."""
-    if not all(levels) or any(map(_FORBIDDEN.search, levels)):
-        raise BadRequestException("A name must be Unicode text that is not empty, without 0x00 and 0x1F.")
+    if any(map(_FORBIDDEN.search, levels)):
+        raise BadRequestException('A name must be Unicode text without 0x00 and 0x1F, and not "", "." or "..".')
     if (
         sum(map(len, levels)) > PATH_MAX_BYTES
         or len((path := "/".join(map(_escaped, levels))).encode()) > PATH_MAX_BYTES
@@ -69,7 +69,7 @@ def path_of(levels: Namespace) -> str:
 def name_in(segment: str) -> str | None:
     """Return the name that a part of a key stands for, or None if the catalogue would not have written that part."""
     name = unquote(segment.replace("~", "%"))
-    return name if name and not _FORBIDDEN.search(name) and _escaped(name) == segment else None
+    return name if not _FORBIDDEN.search(name) and _escaped(name) == segment else None
 
 
 def key_in(bucket: str, uri: str) -> str | None:

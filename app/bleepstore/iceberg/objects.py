@@ -39,7 +39,7 @@ class Objects:
     """All methods raise `Refused` for an error response that they do not describe."""
 
     def __init__(self, request: S3Request, bucket: str) -> None:
-        self.bucket = bucket
+        self.bucket, self.store = bucket, request.store
         self._request = request
         self._pipeline = request.store.features[Pipeline].acting_as(request.principal)
         self._protocols = request.protocols._replace(via="iceberg")

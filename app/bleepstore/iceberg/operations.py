@@ -117,10 +117,7 @@ def register(call: Call) -> S3Response:
 
 
 def load(call: Call) -> S3Response:
-    snapshots = _choice(call, "snapshots", "all", "refs")
-    loaded = call.catalog.load(call.name)
-    if snapshots == "refs" and call.kind is TABLE:
-        loaded = loaded._replace(file=files.File.of(tables.only_referenced(loaded.file.metadata(TABLE)), TABLE))
+    loaded = call.catalog.show(call.name, only_referenced=_choice(call, "snapshots", "all", "refs") == "refs")
     return _with_access(call, call.name, loaded)
 
 

@@ -59,7 +59,7 @@ _ROUTES: Final = _routes()
 def route(incoming: Incoming) -> Routed:
     raw_path, _, raw_query = incoming.raw_target.partition("?")
     rule = next((rule for path, rule in _ROUTES.get(incoming.method, ()) if path.fullmatch(raw_path)), None)
-    services = (bearer.NO_CALLER,) if _asks_for_token(incoming) else _SERVICES
+    services = (bearer.NO_CALLER,) if _asks_for_token(incoming) or _is_anonymous(incoming) else _SERVICES
     target = Target(raw_path, raw_query, None, None)
     return Routed(
         target, parse_query(raw_query), rule or api_rule("Iceberg", incoming.method, _refuse), services=services
@@ -76,10 +76,14 @@ def rejection(error: S3Error, incoming: Incoming, request_id: str) -> S3Response
         kind = error.code
     else:
         kind, message = _TYPES.get(status, "InternalServerError"), f"{error.code}: {message}"
-    if status == 401 and "authorization" not in incoming.headers:
+    if status == 401 and _is_anonymous(incoming):
         message = "Send a token or sign the request. In most clients, set credential to KEY:SECRET."
     body = {"error": {"message": message.encode(errors="replace").decode(), "type": kind, "code": status}}
     return json_response(body, status, error.headers)
+
+
+def _is_anonymous(incoming: Incoming) -> bool:
+    return incoming.headers.get("authorization") in (None, "Bearer None")  # PyIceberg sends that without a credential
 
 
 def _asks_for_token(incoming: Incoming) -> bool:
@@ -90,8 +94,7 @@ def _status(error: S3Error, incoming: Incoming) -> int:
     """Choose a status that cannot be mistaken: a client reads 404 as a missing table, and 409 as a lost race."""
     if isinstance(error, IcebergError):
         return error.status
-    is_anonymous = "authorization" not in incoming.headers and error.code == AccessDenied.code
-    if is_anonymous or error.code in REASONS:
+    if error.code in REASONS or (error.code == AccessDenied.code and _is_anonymous(incoming)):
         return 401
     if error.status == 501:
         return 406

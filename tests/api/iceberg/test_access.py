@@ -228,7 +228,7 @@ def test_strangers_read_only_a_public_catalogue_and_get_no_credentials(catalog, 
     assert refusal(stranger.send("GET", ORDERS)) == refusal(stranger.send("POST", ORDERS, b"{")) == UNKNOWN
     s3.delete_public_access_block(Bucket=bucket)
     s3.put_bucket_policy(Bucket=bucket, Policy=text(allow("s3:GetObject", f"arn:aws:s3:::{bucket}/*", Principal="*")))
-    assert ok(stranger.send("GET", ORDERS, headers=VEND))["config"] == {}
+    assert ok(stranger.send("GET", ORDERS, headers=[*VEND, ("authorization", "Bearer None")]))["config"] == {}
     assert refusal(stranger.send("POST", ORDERS, CHANGE)) == UNKNOWN
 
 

@@ -63,7 +63,7 @@ def test_a_namespace_has_properties_and_exists_while_anything_is_in_it(catalog, 
 
 
 def test_any_text_is_a_name(catalog):
-    for name in ("a b+c", "x/y%2F", "..", ".iceberg", "Größe*?$"):
+    for name in ("a b+c", "x/y%2F", "...", ".iceberg", "Größe*?$"):
         catalog.create_namespace("sales", name)
         location = catalog.create_table(["sales", name], name)["metadata"]["location"]
         assert catalog.load(["sales", name], name)["metadata"]["location"] == location
@@ -128,6 +128,7 @@ def test_refused_requests_change_nothing(catalog, keys):
             (ORDERS, {"updates": [{"action": "set-location", "location": f"gs://{'x' * 20_000}"}]}),
             ("namespaces", {"namespace": []}),
             ("namespaces", {"namespace": ["a", ""]}),
+            ("namespaces", {"namespace": [".."]}),
             ("namespaces", {"namespace": ["\ud800"]}),
             ("namespaces", {"namespace": ["n"], "properties": {"a": "x" * (1 << 20)}}),
             ("namespaces/sales/tables", new | {"name": "x" * 507}),
@@ -220,14 +221,19 @@ def test_a_purge_deletes_the_location_only_if_nothing_else_can_be_there(catalog,
             "POST", "namespaces/sales/register", {"name": "twin", "metadata-location": table["metadata-location"]}
         )
     )
-    pointer = s3.get_object(Bucket=bucket, Key=".iceberg/sales/orders")["Body"].read()
+    catalog.create_table("sales", "dropped")
+    pointer = s3.get_object(Bucket=bucket, Key=".iceberg/sales/dropped")["Body"].read()
+    ok(catalog.send("DELETE", path_of("sales", "dropped")))
     s3.put_object(Bucket=bucket, Key=".iceberg/other/forged", Body=pointer)
     before = keys()
-    for name in (*(("sales", each) for each in ("placed", "kept", "moved", "twin")), ("other", "forged")):
+    for name in (*(("sales", each) for each in ("placed", "kept", "moved", "twin", "orders")), ("other", "forged")):
         assert refusal(catalog.send("DELETE", f"{path_of(*name)}?purgeRequested=true")) == BAD
     assert refusal(catalog.send("DELETE", f"{ORDERS}?purgeRequested=yes")) == BAD
     assert keys() == before
     location = key_of(table["metadata"]["location"])
+    for name in (("sales", "moved"), ("sales", "twin")):
+        assert b"another table" in catalog.send("DELETE", f"{ORDERS}?purgeRequested=true").body
+        ok(catalog.send("DELETE", path_of(*name)))
     for key in (f"{location}/data/a <&>\r.parquet", f"{location}-neighbour"):
         s3.put_object(Bucket=bucket, Key=key, Body=b"a")
     before = keys()

@@ -54,6 +54,7 @@ def assert_only_readable(copy: Table, original: Table) -> None:
     sides = [(each.server.client(), each.bucket) for each in (copy, original)]
     before = [comparer.snapshot(*each) for each in sides]
     metadata = copy.metadata()
+    assert metadata["properties"].pop("gc.enabled") == "false"
     assert metadata == original.metadata()
     for answer in (copy.add_snapshot(metadata, 3), copy.set_property("new"), copy.drop(purges=True)):
         assert 400 <= answer.status < 500, answer

@@ -6,7 +6,9 @@ from bleepstore.iceberg import names
 from tests.support.cases import for_each
 
 
-@given(st.text("aZ09_-.~2F/%+:?#*$ \n\x7f\x85é\uffff🧊", min_size=1, max_size=40))
+@given(
+    st.text("aZ09_-.~2F/%+:?#*$ \n\x7f\x85é\uffff🧊", min_size=1, max_size=40).filter(lambda it: it not in (".", ".."))
+)
 def test_a_name_is_one_part_of_a_key_and_can_be_read_back(name):
     part = names.path_of((name,))
     assert names.name_in(part) == name
