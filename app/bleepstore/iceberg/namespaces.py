@@ -6,24 +6,24 @@ therefore hides nothing.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from contextlib import suppress
 from typing import Final, NamedTuple
 
-from bleepstore.iceberg import names, shapes
+from bleepstore.iceberg import names, pointers, shapes
 from bleepstore.iceberg.errors import (
     AlreadyExistsException,
     BadRequestException,
     CommitFailedException,
     NamespaceNotEmptyException,
     NoSuchNamespaceException,
+    ServiceFailureException,
     UnprocessableEntityException,
 )
-from bleepstore.iceberg.names import Namespace
+from bleepstore.iceberg.names import Name, Namespace
 from bleepstore.iceberg.objects import PAGE_MAX, Objects
-from bleepstore.iceberg.pointers import Kind, kind_of
+from bleepstore.iceberg.pointers import Kind
 from bleepstore.iceberg.shapes import PROPERTIES, Json
 from bleepstore.runtime.back_off import give_way
-from bleepstore.s3_client.listing import ListingPage
 
 PROPERTIES_MAX_BYTES: Final = 1 << 20
 ATTEMPTS_MAX: Final = 20
@@ -95,23 +95,29 @@ def contents(objects: Objects, namespace: Namespace, kind: Kind | None, paging: 
     last, exists = "", not namespace or bool(paging.token)
     for page in objects.pages(folder, *query):
         exists = exists or bool(page.folders() or next(page.items(), None))
-        for key in page.folders() if kind is None else _keys_of(page, kind):
+        for key, content_type in dict.fromkeys(page.folders(), "").items() if kind is None else page.content_types():
             part = key.removeprefix(folder)
-            if part != paging.token and (name := names.name_in(part.removesuffix("/"))) is not None:
-                if len(found) == paging.size:
-                    return Page(found, last)
-                found.append(name)
-                last = part
+            name = None if part == paging.token else names.name_in(part.removesuffix("/"))
+            if name is None or (kind and _kind(objects, Name(namespace, name), content_type) is not kind):
+                continue
+            if len(found) == paging.size:
+                return Page(found, last)
+            found.append(name)
+            last = part
     if not exists:
         raise _missing(namespace)
     return Page(found, None)
 
 
-def _keys_of(page: ListingPage, kind: Kind) -> Iterator[str]:
-    for item in page.items():
-        fields = item.element.find("UserMetadata")  # only for objects that the caller may read
-        if fields is not None and kind_of(fields.findtext("content-type", "")) is kind:
-            yield item.key
+def _kind(objects: Objects, name: Name, content_type: str) -> Kind | None:
+    """A pointer that has been copied through a file system has lost its content type, and must be read."""
+    kind = pointers.kind_of(content_type)
+    if kind.content_type == content_type:
+        return kind
+    with suppress(ServiceFailureException):
+        found = pointers.find(objects, name)
+        return found and found.kind
+    return None
 
 
 def _first_keys(objects: Objects, namespace: Namespace) -> list[str]:

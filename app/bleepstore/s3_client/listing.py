@@ -54,6 +54,14 @@ class ListingPage:
             )
             yield Item(self._decode(texts["Key"]), modified_ms, *content, texts, element)
 
+    def content_types(self) -> Iterator[tuple[str, str]]:
+        """Yield the key and content type of each object that the caller may read, in a listing with `metadata=true`."""
+        for fields in self._page.iterfind("Contents/UserMetadata"):
+            yield (
+                self._decode(next(fields.itersiblings("Key", preceding=True)).text or ""),
+                fields.findtext("content-type", ""),
+            )
+
     def folders(self) -> list[str]:
         return [self._decode(each.text or "") for each in self._page.iterfind("CommonPrefixes/Prefix")]
 

@@ -78,7 +78,9 @@ def test_listings_tell_tables_from_views_and_page_only_on_request(catalog, s3, b
         catalog.create_table("sales", name)
         catalog.create_namespace("sales", name)
     catalog.create_view("sales", "bb")
-    s3.put_object(Bucket=bucket, Key=".iceberg/sales/.DS_Store", Body=b"")
+    view = s3.get_object(Bucket=bucket, Key=".iceberg/sales/bb")["Body"].read()
+    for name, body in (("bb", view), (".DS_Store", b""), ("notes.txt", b"")):  # as a copy through a disk leaves them
+        s3.put_object(Bucket=bucket, Key=f".iceberg/sales/{name}", Body=body)
     assert (listed(catalog), listed(catalog, "views")) == (names, ["bb"])
     for path, field in (("namespaces/sales/tables?", "identifiers"), ("namespaces?parent=sales&", "namespaces")):
         whole = ok(catalog.send("GET", f"{path}pageSize=2"))[field]

@@ -63,7 +63,8 @@ def test_a_fork_cannot_change_the_tables_of_its_source(lake: Lake, pyiceberg: Cl
 def test_spark_does_not_delete_the_sources_files_to_purge_a_table_in_a_fork(tmp_path: Path) -> None:
     """Spark deletes files itself, and without authentication nothing denies that."""
     with running_lake(tmp_path, "--auth.enabled", "false") as lake, lake.spark(lake.root) as spark:
-        spark.script("CREATE NAMESPACE lake.sales; CREATE TABLE lake.sales.orders USING iceberg AS SELECT 1 AS id;")
+        spark("CREATE NAMESPACE lake.sales")
+        spark("CREATE TABLE lake.sales.orders USING iceberg AS SELECT 1 AS id")
         command(lake.server, "admin", "buckets", "fork", BUCKET, "trial")
         for name, value in (line.split() for line in manual.blocks("Spark", "properties")[0].splitlines()[2:]):
             spark(f"SET {name.replace(BUCKET, 'trial')}={'trial' if value == BUCKET else value}")
