@@ -249,7 +249,7 @@ def check_scope(
     if not is_in_region:
         rejection = error(f"{where}; the region '{scope.region}' is wrong; expecting '{region}'")
     elif scope.service not in services:
-        expected = '" or "'.join(services)
+        expected = '" or "'.join(each for each in services if each[0] != "/")  # not those of `bearer`
         rejection = error(f'{where}; incorrect service "{scope.service}". This endpoint belongs to "{expected}".')
     elif scope.terminal != TERMINAL:
         rejection = error(f'{where}; incorrect terminal "{scope.terminal}". This endpoint uses "{TERMINAL}".')

@@ -52,7 +52,10 @@ class Catalog:
 
     def show(self, name: Name, *, only_referenced: bool) -> Loaded:
         """Load for a client. With `only_referenced`, a table has only the snapshots that branches and tags name."""
-        pointer, file = loaded = self.load(name)
+        return self._as_shown(name, self.load(name), only_referenced=only_referenced)
+
+    def _as_shown(self, name: Name, loaded: Loaded, *, only_referenced: bool) -> Loaded:
+        pointer, file = loaded
         is_copy = pointer.bucket != self._bucket
         if self._kind is not TABLE or not (only_referenced or is_copy):
             return loaded
@@ -96,6 +99,7 @@ class Catalog:
             raise BadRequestException(f"The metadata file {shown(uri, URI_SHOWN_CHARS)} does not exist.")
         location = file.metadata(self._kind)["location"].rstrip("/") or "/"
         files.folder_for(self._bucket, location, "")
+        bucket = names.bucket_of_original(key, location) or self._bucket
         digits = key.rpartition("/")[2].partition("-")[0]
         number = int(digits) if digits.isascii() and digits.isdigit() and len(digits) < 10 else 0
         for _ in self._attempts(name):
@@ -104,9 +108,11 @@ class Catalog:
                 raise self._taken(name, current)
             # Going back to an earlier file of the same table leaves the location as safe to purge as it was.
             is_managed = current is not None and current.is_managed and current.location == location
-            pointer = Pointer(uri, number, location, self._bucket, is_managed, self._kind, current and current.etag)
+            pointer = Pointer(
+                f"s3://{bucket}/{key}", number, location, bucket, is_managed, self._kind, current and current.etag
+            )
             if self._swap(name, pointer):
-                return Loaded(pointer, file)
+                return self._as_shown(name, Loaded(pointer, file), only_referenced=False)
         raise _busy(name)
 
     def commit(self, name: Name, request: Json) -> Loaded:

@@ -64,9 +64,10 @@ def endpoint(request: S3Request) -> dict[str, str]:
     """Return the settings with which the caller reaches S3 at the address that it has used for the catalogue."""
     # Any peer may be believed here, because the answer only goes back to the caller.
     is_secure = request.is_secure or (request.headers.get(PROTOCOL_HEADER) or "").lower().startswith("https")
+    host = (request.headers.get("x-forwarded-host") or request.headers.get("host") or "").partition(",")[0]
     region = request.store.region or "us-east-1"
     return {
-        "s3.endpoint": f"{'https' if is_secure else 'http'}://{request.headers.get('host')}",
+        "s3.endpoint": f"{'https' if is_secure else 'http'}://{host}",
         "s3.path-style-access": "true",
         "s3.region": region,
         "client.region": region,

@@ -80,6 +80,12 @@ def key_in(bucket: str, uri: str) -> str | None:
     return found[2]
 
 
+def bucket_of_original(key: str, location: str) -> str | None:
+    """Return the location's bucket if `key` would be inside the location there. A file with that key is then a copy."""
+    found = _S3_URI.fullmatch(location)
+    return found[1] if found and key.startswith(f"{found[2]}/") else None
+
+
 def could_be_default(namespace: Namespace, key: str) -> bool:
     """Return whether a key is the default location of some table in this namespace."""
     folder, _, last = key.rpartition("/")

@@ -9,9 +9,11 @@ import hashlib
 from base64 import b64encode
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from functools import cached_property
 from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
+from bleepstore.core import lookup
 from bleepstore.domain.names import shown
 from bleepstore.domain.xml_text import element
 from bleepstore.iceberg.errors import BadRequestException
@@ -46,6 +48,14 @@ class Objects:
         self._headers = [(name, value) for name in _PASSED_ON if (value := request.headers.get(name))]
         self._headers.append(("authorization", "AWS4-HMAC-SHA256"))  # for policies that demand this version
 
+    @cached_property
+    def _grant(self) -> Pairs:
+        """Keep one tenant's commit from locking the bucket's owner out of a table, by owning its objects."""
+        has_tenants = bool(self.store.identities().fixed)
+        if has_tenants and lookup.bucket(self.store, self.bucket).owner_id != self._request.principal.id:
+            return (("x-amz-acl", "bucket-owner-full-control"),)
+        return ()
+
     def get(self, key: str, max_bytes: int) -> Stored | None:
         """Return None if there is no such object. Raises: BadRequestException if it is larger."""
         try:
@@ -61,7 +71,7 @@ class Objects:
 
     def put(self, key: str, data: bytes) -> str | None:
         """Return the new version's id, if the bucket has versioning."""
-        response = self.send("PUT", key, headers=[("content-type", "application/json")], body=data)
+        response = self.send("PUT", key, headers=[("content-type", "application/json"), *self._grant], body=data)
         response.read()
         return response.headers.get("x-amz-version-id")
 
@@ -75,7 +85,7 @@ class Objects:
     def replace(self, key: str, etag: str | None, data: bytes, content_type: str = "application/json") -> bool:
         """Write an object if it has this ETag, or with None if it does not exist. Return whether that was so."""
         condition = ("if-none-match", "*") if etag is None else ("if-match", etag)
-        return self.attempt("PUT", key, "", [("content-type", content_type), condition], data)
+        return self.attempt("PUT", key, "", [("content-type", content_type), condition, *self._grant], data)
 
     def attempt(self, method: str, key: str, query: str, headers: Pairs, body: bytes = b"") -> bool:
         """Make a conditional change, and return whether its condition held."""

@@ -14,7 +14,12 @@ from bleepstore.iceberg import credentials, files, namespaces, pointers, shapes,
 from bleepstore.iceberg.call import SEPARATOR, Call, json_response
 from bleepstore.iceberg.catalog import Loaded
 from bleepstore.iceberg.commits import failed
-from bleepstore.iceberg.errors import AlreadyExistsException, BadRequestException, NoSuchNamespaceException
+from bleepstore.iceberg.errors import (
+    AlreadyExistsException,
+    BadRequestException,
+    NoSuchNamespaceException,
+    NoSuchWarehouseException,
+)
 from bleepstore.iceberg.names import Name
 from bleepstore.iceberg.objects import PAGE_MAX
 from bleepstore.iceberg.pointers import TABLE, VIEW, Kind, Pointer
@@ -39,7 +44,9 @@ def get_config(call: Call) -> S3Response:
     found = _WAREHOUSE.fullmatch(warehouse)
     if found is None:
         raise BadRequestException(f'Set warehouse to the name of a bucket, without a path. It is "{shown(warehouse)}".')
-    bucket = lookup.bucket(call.request.store, found[1])
+    bucket = lookup.find_bucket(call.request.store.metadata, found[1])
+    if bucket is None:
+        raise NoSuchWarehouseException(f'The warehouse must be a bucket, and there is none called "{shown(found[1])}".')
     # Java would otherwise renew its token by presenting that token.
     defaults = credentials.endpoint(call.request) | {"token-exchange-enabled": "false"}
     served = [f"{each.method} /v1/{each.path}" for each in OPERATIONS if each.path.startswith("{prefix}")]

@@ -58,9 +58,10 @@ _ROUTES: Final = _routes()
 
 def route(incoming: Incoming) -> Routed:
     raw_path, _, raw_query = incoming.raw_target.partition("?")
-    rule = next((rule for path, rule in _ROUTES.get(incoming.method, ()) if path.fullmatch(raw_path)), None)
+    matches = ((rule, path.fullmatch(raw_path)) for path, rule in _ROUTES.get(incoming.method, ()))
+    rule, parameters = next(((rule, found.groupdict()) for rule, found in matches if found), (None, {}))
     services = (bearer.NO_CALLER,) if _asks_for_token(incoming) or _is_anonymous(incoming) else _SERVICES
-    target = Target(raw_path, raw_query, None, None)
+    target = Target(raw_path, raw_query, parameters.get("prefix"), None)
     return Routed(
         target, parse_query(raw_query), rule or api_rule("Iceberg", incoming.method, _refuse), services=services
     )

@@ -29,7 +29,7 @@ from bleepstore.s3 import request_filters, xml
 from bleepstore.s3.outcome import Outcome
 from bleepstore.s3.request import Headers, S3Response
 from bleepstore.s3.routing.routed import Api, Incoming
-from bleepstore.s3.routing.service_paths import MINIO_ADMIN_PATHS
+from bleepstore.s3.routing.service_paths import ICEBERG_PREFIX, MINIO_ADMIN_PATHS
 
 if TYPE_CHECKING:
     from bleepstore.s3.access.rate_limits import FailureLimit
@@ -102,8 +102,8 @@ class ErrorResponder:
         return self._store.region or bucket.region
 
 
-def with_admin_hint(error: S3Error, incoming: Incoming) -> S3Error:
-    """Replace `error` with a helpful one if the request was probably meant for MinIO's admin API.
+def with_hint(error: S3Error, incoming: Incoming) -> S3Error:
+    """Replace `error` with a helpful one if the request was probably meant for MinIO's admin API or for Iceberg.
 
     An admin request that is signed with a region is mistaken for an S3 request to a bucket called "minio". The
     replacement error tells the client to sign without a region. For other requests, return `error` unchanged.
@@ -111,6 +111,9 @@ def with_admin_hint(error: S3Error, incoming: Incoming) -> S3Error:
     is_for_admin = incoming.raw_target.startswith(MINIO_ADMIN_PATHS) and "authorization" in incoming.headers
     if is_for_admin and isinstance(error, _MISROUTED_ADMIN_ERRORS):
         return InvalidRequest(NOT_SIGNED_FOR_MINIO_ADMIN)
+    target = incoming.raw_target
+    if "/v1/config?warehouse=" in target or (incoming.method == "POST" and target.endswith("/v1/oauth/tokens")):
+        return InvalidRequest(f"The URI of the Iceberg catalogue is this server's address with {ICEBERG_PREFIX[:-1]}.")
     return error
 
 

@@ -42,7 +42,7 @@ from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import Bucket, Lookup
 from bleepstore.s3 import assumed_bucket, minio_headers, request_filters, slashes
 from bleepstore.s3.access.authorize import authorise, look_up_target
-from bleepstore.s3.error_responses import ErrorResponder, with_admin_hint
+from bleepstore.s3.error_responses import ErrorResponder, with_hint
 from bleepstore.s3.outcome import Outcome, Recorder, RequestTracker
 from bleepstore.s3.parsing.body import RequestPayload
 from bleepstore.s3.parsing.headers import reject_write_offset
@@ -242,7 +242,7 @@ class Pipeline:
                 # Do not store the error in another variable. Its traceback refers to this frame, and the reference
                 # cycle would keep the body in memory until the garbage collector runs.
                 response = self._errors.respond(
-                    with_admin_hint(error, incoming) if api is None else error, incoming, outcome, api
+                    with_hint(error, incoming) if api is None else error, incoming, outcome, api
                 )
             if page is not None and response.status < 500:  # after a 5xx error, the metadata engine may be down
                 page.find_bucket(self._store, outcome.bucket)

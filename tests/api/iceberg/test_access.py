@@ -267,6 +267,22 @@ def test_plain_tokens_can_be_allowed_and_tokens_expire(start_server):
 
 
 @pytest.mark.full
+def test_the_owner_keeps_a_table_to_which_a_tenant_commits(start_server):
+    users = json.dumps([{"name": "shop", "access_key": "shop-key", "secret_key": "shop-secret-0123456789"}])
+    server = start_server(environ={"BLEEPSTORE_AUTH_USERS": users})
+    s3, owner = server.client(), Catalog(server.port, "lake", Keys(server.access_key, server.secret_key))
+    s3.create_bucket(Bucket="lake")
+    principal = {"Principal": {"AWS": "arn:aws:iam::000000000000:user/shop"}}
+    s3.put_bucket_policy(Bucket="lake", Policy=text(*(each | principal for each in in_sales("lake"))))
+    owner.create_namespace("sales")
+    owner.create_table("sales", "orders")
+    tenant = replace(owner, keys=Keys("shop-key", "shop-secret-0123456789")).with_token()
+    for number, writer in enumerate((tenant, owner, tenant)):
+        ok(writer.send("POST", ORDERS, append(writer.load("sales", "orders")["metadata"], number)))
+    assert len(ok(owner.send("GET", "namespaces/sales/tables"))["identifiers"]) == 1
+
+
+@pytest.mark.full
 def test_guessing_secrets_is_slowed_down(start_server):
     server = start_server(environ={"BLEEPSTORE_SERVER_LIMITS_ADDRESS_FAILURES_PER_MIN": "1"})
     wait_until(

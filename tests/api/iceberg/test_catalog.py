@@ -41,6 +41,25 @@ def test_a_warehouse_is_a_bucket_in_any_of_three_spellings(catalog, bucket):
     )
 
 
+def test_a_wrong_uri_gets_a_hint_and_a_proxy_can_name_the_endpoint(catalog, bucket):
+    for request in (get(f"/v1/config?warehouse={bucket}"), get("/iceberg/v1/oauth/tokens", method="POST")):
+        assert b"address with /_iceberg" in ask(catalog.port, request).body
+    forwarded = [("x-forwarded-host", "s3.test, inner.test"), ("x-forwarded-proto", "https")]
+    assert (
+        ok(catalog.send("GET", f"/config?warehouse={bucket}", headers=forwarded))["defaults"]["s3.endpoint"]
+        == "https://s3.test"
+    )
+
+
+def test_a_file_that_was_copied_from_another_bucket_is_registered_as_read_only(catalog, s3, bucket):
+    metadata = catalog.create_table("sales", "t", location="s3://original/t", stage_create=True)["metadata"]
+    s3.put_object(Bucket=bucket, Key="t/metadata/0.metadata.json", Body=json.dumps(metadata))
+    request = {"name": "orders", "metadata-location": f"s3://{bucket}/t/metadata/0.metadata.json"}
+    for loaded in (ok(catalog.send("POST", "namespaces/sales/register", request)), catalog.load("sales", "orders")):
+        assert loaded["metadata"]["properties"]["gc.enabled"] == "false"
+    assert refusal(catalog.send("POST", ORDERS, append(metadata, 7))) == BAD
+
+
 def test_what_is_not_built_is_refused_as_unsupported(catalog):
     for path in ("transactions/commit", f"{ORDERS}/plan", f"{ORDERS}/sign", "namespaces/sales/functions"):
         assert refusal(catalog.send("POST", path, {})) == (406, "UnsupportedOperationException")
