@@ -210,9 +210,8 @@ class Authenticator:
             raise self._missing_hash_error(authorization, headers, query, services)
         claim = header_claim(authorization, headers, query, "", self._now_s(), services)
         _check_signed(headers, claim.signed)
-        if re.fullmatch(
-            "[A-Za-z0-9+/]{43}=", claim.payload_hash
-        ):  # Iceberg's clients send this form, and sign the usual one
+        # Iceberg's Java client sends the hash in base64, and signs it in the usual form.
+        if re.fullmatch("[A-Za-z0-9+/]{43}=", claim.payload_hash):
             claim = claim._replace(payload_hash=a2b_base64(claim.payload_hash).hex())
         token = session_token(headers, query)
         try:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from codecs import BOM_UTF8
 from functools import cached_property
 from typing import Final
 
@@ -51,7 +52,7 @@ class Call:
             bucket = lookup.bucket(request.store, self._parameters["prefix"])
             if not might_permit(request.principal, "s3:PutObject", bucket):
                 raise AccessDenied
-        data = read_all(request.payload, BODY_MAX_BYTES)
+        data = read_all(request.payload, BODY_MAX_BYTES).removeprefix(BOM_UTF8)
         return files.sized(
             16 * len(data), lambda: shapes.checked(shapes.decode(data, "The request"), shape, "The request")
         )

@@ -8,6 +8,7 @@ cache can neither be stale nor bypass a permission.
 from __future__ import annotations
 
 import zlib
+from codecs import BOM_UTF8
 from collections.abc import Callable
 from typing import Any, Final
 from uuid import uuid4
@@ -75,6 +76,7 @@ def read(objects: Objects, key: str) -> File | None:
     if stored is None:
         return None
     text = runtime.offload_scan(_unzip, stored.data) if stored.data.startswith(_GZIP) else stored.data
+    text = text.removeprefix(BOM_UTF8)
     found = _cache.get(_slot(objects, key))
     if found is None or found.text != text:
         found = File(text, sized(len(text), shapes.decode, text, "The metadata file"), None, {})

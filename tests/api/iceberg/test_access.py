@@ -1,6 +1,7 @@
 """Tokens, signatures and vended credentials give nobody more than their own S3 rights."""
 
 import base64
+import hashlib
 import json
 from dataclasses import replace
 from datetime import datetime
@@ -242,14 +243,23 @@ def test_policies_see_the_callers_address_and_connection(catalog, root, bucket):
         assert catalog_of(root.user(allow("s3:*", Condition=condition)), bucket).send("GET", ORDERS).status == status
 
 
-@pytest.mark.parametrize("service", ["s3", "s3tables"])
-def test_a_signature_may_cover_the_path_encoded_twice(catalog, root, service):
+class AsJava(SigV4Auth):
+    """Sends the body's hash in base64."""
+
+    def canonical_request(self, request):
+        digest = hashlib.sha256(request.data)
+        request.headers["X-Amz-Content-SHA256"] = base64.b64encode(digest.digest()).decode()
+        return f"{super().canonical_request(request).rpartition('\n')[0]}\n{digest.hexdigest()}"
+
+
+@pytest.mark.parametrize(("service", "signer", "if_changed"), [("s3", SigV4Auth, 401), ("s3tables", AsJava, 400)])
+def test_a_signature_covers_the_body_and_may_encode_the_path_twice(catalog, root, service, signer, if_changed):
     catalog.create_namespace("sales", "a b")
     url = f"http://127.0.0.1:{root.port}{BASE}/{catalog.bucket}/{path_of(['sales', 'a b'])}/properties"
     body = json.dumps({"updates": {"a": "b"}}).encode()
     request = AWSRequest("POST", url, data=body)
-    SigV4Auth(Credentials(root.keys.access_key, root.keys.secret_key), service, "eu-west-1").add_auth(request)
-    for sent, status in ((body.replace(b"b", b"c"), 401), (body, 200)):
+    signer(Credentials(root.keys.access_key, root.keys.secret_key), service, "eu-west-1").add_auth(request)
+    for sent, status in ((body.replace(b"b", b"c"), if_changed), (body, 200)):
         assert requests.post(url, sent, headers=dict(request.headers), timeout=60).status_code == status
 
 

@@ -266,7 +266,9 @@ def test_an_unregistered_table_can_be_registered_again_even_from_a_compressed_fi
     catalog.create_table("sales", "orders")
     last = ok(catalog.send("POST", f"{ORDERS}/unregister"))
     assert refusal(catalog.send("GET", ORDERS)) == NO_TABLE
-    s3.put_object(Bucket=bucket, Key="v7.gz.metadata.json", Body=gzip.compress(json.dumps(last["metadata"]).encode()))
+    s3.put_object(
+        Bucket=bucket, Key="v7.gz.metadata.json", Body=gzip.compress(json.dumps(last["metadata"]).encode("utf-8-sig"))
+    )
     request = {"name": "orders", "metadata-location": f"s3://{bucket}/v7.gz.metadata.json"}
     assert ok(catalog.send("POST", "namespaces/sales/register", request))["metadata"] == last["metadata"]
     assert refusal(catalog.send("POST", "namespaces/sales/register-view", request | {"name": "v"})) == BAD
