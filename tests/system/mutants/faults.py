@@ -349,13 +349,12 @@ def if_match_is_ignored() -> None:
 
 
 def applied_writes_are_refused() -> None:
-    """Apply the first write with If-Match, and make the Iceberg catalogue believe that its condition has failed."""
-    publish, refused = SqliteStore.publish, []
+    """Apply each write with If-Match, and make the Iceberg catalogue believe that its condition has failed."""
+    publish = SqliteStore.publish
 
     def publish_and_refuse(self: Any, new: Any, condition: Any, op_id: str) -> Any:
         published = publish(self, new, condition, op_id)
-        if condition is not None and condition.if_match and not refused:
-            refused.append(op_id)
+        if condition is not None and condition.if_match:
             raise PreconditionFailed
         return published
 

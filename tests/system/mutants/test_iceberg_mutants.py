@@ -10,7 +10,10 @@ from tests.system.mutants.conftest import StartMutant
 
 @pytest.mark.parametrize(
     ("mutant", "complaint"),
-    [("if_match_is_ignored", "^lost: "), ("applied_writes_are_refused", "^unreadable: ")],
+    [
+        ("if_match_is_ignored", "^lost: "),
+        ("applied_writes_are_refused", "^(unreadable: |refused but applied: |a commit was applied twice)"),
+    ],
 )
 def test_a_faulty_conditional_write_is_detected(start_mutant: StartMutant, mutant: str, complaint: str) -> None:
     writers = Writers([start_mutant(mutant)])

@@ -65,6 +65,7 @@ def test_the_catalogue_of_a_released_store_is_served_and_accepts_changes(tmp_pat
 
         expect(200, lake.send("POST", VIEW, {"updates": [iceberg.set_properties(comment="new")]}))
         expect(400, lake.named("registered").drop(purges=True))  # the files belong to v2
+        expect(204, lake.named("registered").drop())
         for each in FORMATS:
             table = lake.named(f"v{each}")
             table.append()
