@@ -20,6 +20,7 @@ NO_BACKGROUND = {"TEST_NO_BACKGROUND": "1"}  # only requests write to the disk
 
 BACKGROUND = (
     "bleepstore.core.background.Background.run_forever",
+    "bleepstore.core.last_use.UseRecorder.run_forever",
     "bleepstore.core.ownership.monitor.OwnershipMonitor.watch_forever",
 )
 
