@@ -11,7 +11,7 @@ from bleepstore.core import lookup
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.iceberg import files, shapes
 from bleepstore.iceberg.catalog import Catalog
-from bleepstore.iceberg.names import Name, Namespace
+from bleepstore.iceberg.names import SEPARATOR, Name, Namespace
 from bleepstore.iceberg.objects import Objects
 from bleepstore.iceberg.pointers import Kind
 from bleepstore.iceberg.shapes import Json, Shape
@@ -19,7 +19,6 @@ from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response
 
 BODY_MAX_BYTES: Final = 16 << 20
-SEPARATOR: Final = "\x1f"  # between the levels of a namespace
 
 
 class Call:

@@ -72,7 +72,7 @@ class Catalog:
         self._require_free(name)
         metadata = files.sized(self._request_bytes, kind.create, commit, self._now_ms, default)
         location = metadata["location"]
-        files.folder_for(self._bucket, location, "")
+        names.check_location(self._bucket, location)
         is_managed = location == default(metadata[kind.uuid_field])
         return Loaded(Pointer("", 0, location, self._bucket, is_managed, kind), File.of(metadata, kind))
 
@@ -98,7 +98,7 @@ class Catalog:
         if file is None:
             raise BadRequestException(f"The metadata file {shown(uri, URI_SHOWN_CHARS)} does not exist.")
         location = file.metadata(self._kind)["location"].rstrip("/") or "/"
-        files.folder_for(self._bucket, location, "")
+        names.check_location(self._bucket, location)
         bucket = names.bucket_of_original(key, location) or self._bucket
         digits = key.rpartition("/")[2].partition("-")[0]
         number = int(digits) if digits.isascii() and digits.isdigit() and len(digits) < 10 else 0
@@ -280,7 +280,8 @@ class Catalog:
 
     def _taken(self, name: Name, by: Pointer) -> AlreadyExistsException:
         return AlreadyExistsException(
-            f"{by.kind.title}{'' if by.kind is self._kind else ' with same name'} already exists: {name}"
+            f"{by.kind.title}{'' if by.kind is self._kind else ' with same name'} already exists: {name}",
+            taken_by=by.kind.title,
         )
 
 

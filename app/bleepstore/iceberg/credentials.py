@@ -16,8 +16,8 @@ from bleepstore.core.identities import issuing
 from bleepstore.core.identities.sessions import SessionCredentials
 from bleepstore.domain.identities import Actor
 from bleepstore.iceberg import names
-from bleepstore.iceberg.call import SEPARATOR, Call
-from bleepstore.iceberg.names import Name
+from bleepstore.iceberg.call import Call
+from bleepstore.iceberg.names import SEPARATOR, Name
 from bleepstore.iceberg.pointers import Pointer
 from bleepstore.iceberg.shapes import Json
 from bleepstore.s3.parsing.proxies import PROTOCOL_HEADER

@@ -39,8 +39,8 @@ def warnings(
     page = store.metadata.list_current(ListQuery(bucket, key, limit=ENTRIES_MAX if is_namespace else 1))
     victims: dict[str, list[str]] = {each.id: [] for each in expiring}
     for pointer in runtime.paced(page.entries):
-        levels = [names.name_in(each) or "" for each in pointer.key.removeprefix(names.ROOT).split("/")]
-        if len(levels) > 1 and all(levels) and may_read(pointer):
+        levels = names.levels_in(pointer.key.removeprefix(names.ROOT)) or []
+        if len(levels) > 1 and may_read(pointer):
             name, folders = ".".join(levels), []
             with suppress(S3Error):  # an unreadable pointer must not hide the warnings about the others
                 folders = locations.folders_of(store, bucket, pointer.key)

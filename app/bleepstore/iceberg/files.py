@@ -90,9 +90,7 @@ def new_key(folder: str, number: int) -> str:
 
 def folder_for(bucket: str, location: str, otherwise: str) -> str:
     """Return where the metadata files of a table belong. They stay in the bucket. Raises: BadRequestException."""
-    key = names.key_in(bucket, location)
-    if key is not None and names.is_reserved(key):
-        raise BadRequestException(f"A location must not be below {names.ROOT}, which belongs to the catalogue.")
+    key = names.check_location(bucket, location)
     return otherwise if key is None else f"{key}/metadata"
 
 

@@ -10,6 +10,7 @@ from bleepstore.domain.names import KEY_MAX_BYTES, shown
 from bleepstore.iceberg.errors import BadRequestException
 
 ROOT: Final = ".iceberg/"  # the prefix of all pointers and namespaces
+SEPARATOR: Final = "\x1f"  # between the levels of a namespace, in a URL
 PATH_MAX_BYTES: Final = KEY_MAX_BYTES // 2  # of a name with its namespace. Clients need the rest for their files
 
 Namespace = tuple[str, ...]
@@ -72,12 +73,26 @@ def name_in(segment: str) -> str | None:
     return name if not _FORBIDDEN.search(name) and _escaped(name) == segment else None
 
 
+def levels_in(path: str) -> list[str] | None:
+    """Like `name_in`, for all parts of a path."""
+    levels = [name_in(each) or "" for each in path.split("/")]
+    return levels if all(levels) else None
+
+
 def key_in(bucket: str, uri: str) -> str | None:
     """Return the key that a location has in this bucket, or None if it is elsewhere or may be read in several ways."""
     found = _S3_URI.fullmatch(uri.rstrip("/"))
     if found is None or found[1] != bucket or not {"", ".", ".."}.isdisjoint(found[2].split("/")):
         return None
     return found[2]
+
+
+def check_location(bucket: str, location: str) -> str | None:
+    """Like `key_in`, for a location that a client has chosen. Raises: BadRequestException."""
+    key = key_in(bucket, location)
+    if key is not None and is_reserved(key):
+        raise BadRequestException(f"A location must not be below {ROOT}, which belongs to the catalogue.")
+    return key
 
 
 def bucket_of_original(key: str, location: str) -> str | None:

@@ -11,7 +11,7 @@ from bleepstore.core import lookup
 from bleepstore.core.mode import Effect
 from bleepstore.domain.names import shown
 from bleepstore.iceberg import credentials, files, namespaces, pointers, shapes, tables, tokens
-from bleepstore.iceberg.call import SEPARATOR, Call, json_response
+from bleepstore.iceberg.call import Call, json_response
 from bleepstore.iceberg.catalog import Loaded
 from bleepstore.iceberg.commits import failed
 from bleepstore.iceberg.errors import (
@@ -20,18 +20,17 @@ from bleepstore.iceberg.errors import (
     NoSuchNamespaceException,
     NoSuchWarehouseException,
 )
-from bleepstore.iceberg.names import Name
+from bleepstore.iceberg.names import SEPARATOR, Name
 from bleepstore.iceberg.objects import PAGE_MAX
 from bleepstore.iceberg.pointers import TABLE, VIEW, Kind, Pointer
-from bleepstore.iceberg.shapes import FLAG, NAME, PROPERTIES, TEXTS, record, such_that
+from bleepstore.iceberg.shapes import FLAG, NAME, PROPERTIES, TEXTS, all_of, record, such_that
 from bleepstore.s3.internal_client import Refused
 from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Response
 
 REPORT_MAX_BYTES: Final = 1 << 20
 _WAREHOUSE: Final = re.compile(r"(?:s3[an]?://|arn:aws[\w-]*:s3tables:[^/]*:bucket/)?([^/]+)/?")
-_HAS_LEVELS: Final = such_that(bool, "a list of at least one name")
-_NAMESPACE: Final[shapes.Shape] = lambda value: (TEXTS(value), _HAS_LEVELS(value))  # noqa: E731 - a shape like the others
+_NAMESPACE: Final = all_of(TEXTS, such_that(bool, "a list of at least one name"))
 _IDENTIFIER: Final = record({"namespace": _NAMESPACE, "name": NAME})
 _CREATE_NAMESPACE: Final = record({"namespace": _NAMESPACE, "properties?": PROPERTIES})
 _UPDATE_NAMESPACE: Final = record({"updates?": PROPERTIES, "removals?": TEXTS})
@@ -139,7 +138,7 @@ def commit(call: Call) -> S3Response:
     try:
         return _result(call.catalog.create(call.name, body))
     except AlreadyExistsException as error:
-        if error.message.startswith(VIEW.title):
+        if error.fields["taken_by"] == VIEW.title:
             raise
         raise failed(f"table already exists: {call.name}") from None
 

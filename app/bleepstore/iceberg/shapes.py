@@ -83,6 +83,10 @@ def matching(pattern: str, expected: str) -> Shape:
     return such_that(lambda value: type(value) is str and matches(value), expected)
 
 
+def all_of(*shapes: Shape) -> Shape:
+    return lambda value: [each(value) for each in shapes]
+
+
 def list_of(item: Shape) -> Shape:
     def check(value: Any) -> None:
         if type(value) is not list:

@@ -21,6 +21,7 @@ from bleepstore.iceberg.shapes import (
     TEXTS,
     Json,
     Shape,
+    all_of,
     checked,
     integer,
     list_of,
@@ -38,7 +39,7 @@ FORMAT: Final = integer(1, 3)
 _SUMMARY: Final = record({"operation": one_of("append", "replace", "overwrite", "delete")})
 _SNAPSHOT: Final = record({
     "snapshot-id": LONG, "parent-snapshot-id?": LONG, "sequence-number?": COUNT, "timestamp-ms": COUNT,
-    "manifest-list?": NAME, "manifests?": TEXTS, "summary?": lambda value: (_SUMMARY(value), PROPERTIES(value)),
+    "manifest-list?": NAME, "manifests?": TEXTS, "summary?": all_of(_SUMMARY, PROPERTIES),
     "schema-id?": INT, "first-row-id?": COUNT, "added-rows?": COUNT, "key-id?": TEXT,
 })  # fmt: skip
 REF: Final = {

@@ -23,6 +23,7 @@ from bleepstore.iceberg.shapes import (
     TEXTS,
     UUID,
     Json,
+    all_of,
     checked,
     integer,
     list_of,
@@ -39,7 +40,7 @@ _VERSION: Final = record({
 _STORED: Final = record({
     "view-uuid": UUID, "format-version": _FORMAT, "location": NAME, "current-version-id": INT,
     "versions": list_of(_VERSION), "version-log": list_of(record({"version-id": INT})), "properties?": PROPERTIES,
-    "schemas": list_of(lambda value: (schemas.SCHEMA(value), record({"schema-id": INT})(value))),
+    "schemas": list_of(all_of(schemas.SCHEMA, record({"schema-id": INT}))),
 })  # fmt: skip
 CREATE: Final = record(
     {"name": NAME, "location?": TEXT, "schema": schemas.SCHEMA, "view-version": _VERSION, "properties?": PROPERTIES}

@@ -78,7 +78,7 @@ def table(bucket: str) -> str:
     *levels, name = _require_levels(path)
     with reworded({"does not exist": "This table or view does not exist."}):
         is_view = pointers.kind_of(Address(bucket, CATALOG + path).head().get("content-type", "")) is pointers.VIEW
-    segments = (bucket, "namespaces", "\x1f".join(levels), "views" if is_view else "tables", name)
+    segments = (bucket, "namespaces", names.SEPARATOR.join(levels), "views" if is_view else "tables", name)
     skipped = forms.number("after") or 0
     found = attempt(_load, f"{ICEBERG_PREFIX}v1/" + "/".join(quote(each, safe="") for each in segments), skipped)
     shown = skipped + description.SNAPSHOTS_PAGE
@@ -124,5 +124,4 @@ def _require_levels(path: str) -> list[str]:
 
 
 def _levels(path: str) -> list[str] | None:
-    levels = [names.name_in(each) or "" for each in path.removesuffix("/").split("/")]
-    return levels if all(levels) else None
+    return names.levels_in(path.removesuffix("/"))
