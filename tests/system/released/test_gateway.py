@@ -1,6 +1,6 @@
 """Tests that the current server continues the gateway of a released version.
 
-`python -m tests.system.released.test_gateway` writes the archive with the code of this checkout. Its `origin/` is the root.
+`python -m tests.system.released.test_gateway` writes the last archive with the code of this checkout. Its `origin/` is the root.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from tests.system.released.dump import differences, dump
 from tests.system.released.make import local_server, pack
 from tests.system.released.stores import recorded, restored
 
-NAME = "gateway-v0.38/schema8-local"
+NAMES = ("gateway-v0.38/schema8-local", "gateway-v0.40/schema8-local")
 # Buckets store the absolute path of their origin. This one stays the same wherever the archive is unpacked.
 ROOT = {"backend": "directory", "path": "/proc/self/cwd/origin", "writable": True, "gateway": True}
 LARGE = b"large" * 20_000
@@ -42,15 +42,16 @@ def make() -> Path:
         times_ns = {name: (server.cwd / "origin" / name).stat().st_mtime_ns for name in FILES}
         (server.cwd / "dump.json").write_text(json.dumps({"store": dump(s3), "times_ns": times_ns}, sort_keys=True))
         server.kill9()
-        return pack(NAME, server.cwd)
+        return pack(NAMES[-1], server.cwd)
 
 
 @pytest.mark.full
-def test_a_released_gateway_recognises_its_marks_and_files_and_accepts_writes(tmp_path: Path) -> None:
-    with restored(NAME, tmp_path) as server:
+@pytest.mark.parametrize("name", NAMES)
+def test_a_released_gateway_recognises_its_marks_and_files_and_accepts_writes(name: str, tmp_path: Path) -> None:
+    with restored(name, tmp_path) as server:
         before = recorded(tmp_path)
-        for name, time_ns in before["times_ns"].items():
-            os.utime(tmp_path / "origin" / name, ns=(time_ns, time_ns))
+        for file, time_ns in before["times_ns"].items():
+            os.utime(tmp_path / "origin" / file, ns=(time_ns, time_ns))
         # The leases were held on another machine, so they have to expire.
         server.environ = {**server.environ, **with_origins(root=ROOT), **real_timeouts("core.leases")}
         s3, found, made = server.start().client(), Attached(server, "found"), Attached(server, "made")

@@ -1,6 +1,6 @@
 """Tests that the current server lists, loads and commits to the Iceberg catalogue of a released version.
 
-`python -m tests.system.released.test_iceberg` writes the archive with the code of this checkout. Its `jobs.json` has the
+`python -m tests.system.released.test_iceberg` writes the last archive with the code of this checkout. Its `jobs.json` has the
 catalogue's responses.
 """
 
@@ -21,7 +21,7 @@ from tests.system.released.stores import recorded, resumed
 
 pytestmark = pytest.mark.full
 
-NAME = "iceberg-v0.40/schema8-local"
+NAMES = ("iceberg-v0.40/schema8-local", "iceberg-v0.40/schema8-released")
 FORMATS = ("1", "2", "3")
 NESTED = [NAMESPACE, "größer / 100%"]  # its key needs escapes
 VIEW = iceberg.path_of(NAMESPACE, "totals", "views")
@@ -45,7 +45,7 @@ def make() -> Path:
         (server.cwd / "jobs.json").write_text(json.dumps(_responses(lake)))
         (server.cwd / "dump.json").write_text(json.dumps(dump(server.client()), sort_keys=True))
         server.kill9()
-        return pack(NAME, server.cwd)
+        return pack(NAMES[-1], server.cwd)
 
 
 def _responses(lake: Table) -> dict[str, Any]:
@@ -56,9 +56,10 @@ def _responses(lake: Table) -> dict[str, Any]:
     return {path: expect(200, lake.send("GET", path)) | {"config": None} for path in paths}
 
 
-def test_the_catalogue_of_a_released_store_is_served_and_accepts_changes(tmp_path: Path) -> None:
+@pytest.mark.parametrize("name", NAMES)
+def test_the_catalogue_of_a_released_store_is_served_and_accepts_changes(name: str, tmp_path: Path) -> None:
     """It fails if the key of a namespace's properties is renamed."""
-    with resumed(NAME, tmp_path, {}) as server:
+    with resumed(name, tmp_path, {}) as server:
         s3, lake = server.client(), Table(server)
         assert differences(recorded(tmp_path), dump(s3)) == []
         assert differences(recorded(tmp_path, "jobs.json"), _responses(lake)) == []

@@ -27,10 +27,11 @@ QUICK = "schema8-v0.4-local"  # the store that `make test` opens
 READ_WHOLE = ("schema5-local", QUICK)  # in the other stores, only the scrub reads all of the similar objects
 # CI opens these stores in other tests, or other stores of their formats.
 SIMILAR = (
-    "schema5-local", "schema5-memory", "schema8-local", "schema8-v0.3-local", "schema8-v0.6-erasure", "schema8-v0.28-local"
+    "schema5-local", "schema5-memory", "schema8-local", "schema8-v0.3-local", "schema8-v0.6-erasure", "schema8-v0.28-local",
+    "schema8-v0.36-erasure",
 )  # fmt: skip
 # CI checks the identities of the oldest and the newest SQLite store, and of one key-value store.
-IDENTITIES_IN_CI = ("schema8-local", "schema8-v0.36-erasure", "rocksdb1-local")
+IDENTITIES_IN_CI = ("schema8-local", "schema8-v0.40-erasure", "rocksdb1-local")
 ERASURE = "schema8-v0.6-erasure"  # three disks with the code 2+1; the third was away when the last blob was written
 PACKED = "schema8-v0.36-erasure"  # the same, with small fragments in packs
 

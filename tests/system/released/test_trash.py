@@ -1,6 +1,6 @@
 """Tests that the current server lists, fills and restores from the trash of a released version.
 
-`python -m tests.system.released.test_trash` writes the archive with the code of this checkout. Its `jobs.json` has the
+`python -m tests.system.released.test_trash` writes the last archive with the code of this checkout. Its `jobs.json` has the
 entries as the administration API listed them, and the objects from before the damage.
 """
 
@@ -25,7 +25,7 @@ from tests.system.released.sweeping import sweep_garbage
 
 pytestmark = pytest.mark.full
 
-NAME = "trash-v0.39/schema8-local"
+NAMES = ("trash-v0.39/schema8-local", "trash-v0.40/schema8-local")
 LIVING, DELETED = BUCKETS = ("living", "deleted-" + "x" * 50)  # the second name is too long to be its trash's
 
 
@@ -50,16 +50,17 @@ def make() -> Path:
         s3.delete_bucket(Bucket=DELETED)
         (server.cwd / "jobs.json").write_text(json.dumps(record | {"entries": _entries(BucketJobs(server))}))
         server.kill9()
-        return pack(NAME, server.cwd)
+        return pack(NAMES[-1], server.cwd)
 
 
 def _entries(jobs: BucketJobs) -> dict[str, Any]:
     return {each: jobs.call("GET", "buckets", each, "trash", "entries")["entries"] for each in BUCKETS}
 
 
-def test_the_trash_of_a_released_store_is_listed_filled_and_restored_from(tmp_path: Path) -> None:
+@pytest.mark.parametrize("name", NAMES)
+def test_the_trash_of_a_released_store_is_listed_filled_and_restored_from(name: str, tmp_path: Path) -> None:
     """It fails if a blob is deleted from the archive."""
-    with resumed(NAME, tmp_path, administered(**no_safety_net.ENVIRON)) as server:
+    with resumed(name, tmp_path, administered(**no_safety_net.ENVIRON)) as server:
         s3, jobs, before = server.client(), BucketJobs(server), recorded(tmp_path, "jobs.json")
         s3.create_bucket(Bucket="garbage")
         s3.put_object(Bucket="garbage", Key="key", Body=bytes(70_000))
