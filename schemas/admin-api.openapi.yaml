@@ -1232,6 +1232,7 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/After'}
         - {$ref: '#/components/parameters/Limit'}
+        - {name: key, in: query, description: Only this key. It excludes `prefix`., schema: {type: string, minLength: 1}}
         - {name: prefix, in: query, description: Only the keys that begin with this prefix., schema: {type: string}}
         - {name: since, in: query, description: 'Only the removals from this time on: ISO 8601 with a zone, or an age such as 2h.', schema: {type: string}}
       responses:
@@ -2569,6 +2570,7 @@ components:
       type: object
       properties:
         time: {type: [string, 'null'], description: 'ISO 8601 with a zone or, in a request, an age such as 1d12h. Null for a fork of the present. For a restore, it is `since`.'}
+        key: {type: [string, 'null'], minLength: 1, description: Only this key. It excludes `prefix`.}
         prefix: {type: string}
         dry_run: {type: boolean}
         accept_gaps: {type: boolean, description: Go on even if versions of that time may be missing.}
@@ -2640,6 +2642,7 @@ components:
       additionalProperties: false
       properties:
         since: {type: string, description: 'Undo only the removals from this time on: ISO 8601 with a zone, or an age such as 2h.'}
+        key: {type: string, minLength: 1, description: Only this key. It excludes `prefix`.}
         prefix: {type: string}
         into: {type: string, description: 'Another bucket to fill, which is created if necessary.'}
         overwrite: {type: boolean, description: Also replace the keys that have another object by now.}
@@ -2710,7 +2713,8 @@ components:
       type: object
       additionalProperties: false
       properties:
-        prefix: {type: [string, 'null'], description: 'Without it, or if it is empty, all keys are included.'}
+        key: {type: [string, 'null'], minLength: 1, description: Only this key. It excludes `prefix`.}
+        prefix: {type: [string, 'null'], description: 'Without it and `key`, or if it is empty, all keys are included.'}
         before: {type: [string, 'null'], description: 'Only the removals before this time: ISO 8601 with a zone, or an age such as 2h.'}
         after: {type: [string, 'null'], description: The value of `next` from the previous response.}
         dry_run: {type: boolean}

@@ -53,6 +53,15 @@ class Fields:
     def text(self, name: str) -> str | None:
         return self._of(name, str, "a string")
 
+    def key_or_prefix(self) -> tuple[str, bool]:
+        """Return the field `key` or `prefix`, and whether it is the key. Raises: ValidationError."""
+        key, prefix = self.text("key"), self.text("prefix") or ""
+        if key == "":
+            raise ValidationError("The field key is empty. To include all keys, leave it out.")
+        if key and prefix:
+            raise ValidationError("Give either key or prefix, not both.")
+        return key or prefix, bool(key)
+
     def flag(self, name: str) -> bool | None:
         return self._of(name, bool, "true or false")
 

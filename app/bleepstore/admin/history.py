@@ -38,7 +38,7 @@ _FLAGS: Final = {  # the API's names for the fields of an `Order`
     "overwrite": "overwrites",
     "earlier": "takes_earlier",
 }
-_COMMON: Final = ("time", "prefix", "dry_run", "accept_gaps", "skip_denied", "trust_replica_times")
+_COMMON: Final = ("time", "key", "prefix", "dry_run", "accept_gaps", "skip_denied", "trust_replica_times")
 
 Accepted = tuple[dict[str, Any], int]
 
@@ -67,7 +67,7 @@ def discard_fork(bucket: str) -> Accepted:
 @bp.post("/buckets/<bucket>/trash/restore")
 @allowed(Effect.WRITE, RESTORE)
 def restore_from_trash(bucket: str) -> Accepted:
-    fields = call().fields("since", "prefix", "into", "overwrite", "earlier", "dry_run", "skip_denied")
+    fields = call().fields("since", "key", "prefix", "into", "overwrite", "earlier", "dry_run", "skip_denied")
     into = fields.need("into") if fields.text("into") is not None else bucket
     return _submit(jobs.Kind.RESTORE, bucket, "" if into == bucket else into, fields)
 
@@ -103,9 +103,10 @@ def cancel_bucket_job(job_id: str) -> Accepted:
 def _submit(kind: jobs.Kind, bucket: str, target: str, fields: Fields) -> Accepted:
     at_ms = fields.past_ms("since" if kind is jobs.Kind.RESTORE else "time", call().store.now_ms())
     flags = {field: bool(fields.flag(name)) for name, field in _FLAGS.items()}
-    order = jobs.Order(kind, bucket, target, at_ms, fields.text("prefix") or "", **flags)
+    prefix, is_key = fields.key_or_prefix()
+    order = jobs.Order(kind, bucket, target, at_ms, prefix, is_key=is_key, **flags)
     found = _described(commands.submit(call().permissions.request, order))
-    options = [f"{name}={found[name]}" for name in ("id", "target", "time", "prefix") if found[name]]
+    options = [f"{name}={found[name]}" for name in ("id", "target", "time", "key", "prefix") if found[name]]
     call().log_options(bucket, *options, *(name for name in _FLAGS if found[name]))
     return found, 202
 
@@ -130,7 +131,8 @@ def _described(job: jobs.Job) -> dict[str, Any]:
         "bucket": order.bucket,
         "target": order.target or None,
         "time": None if order.at_ms is None else exact_time(order.at_ms),
-        "prefix": order.prefix,
+        "key": order.prefix if order.is_key else None,
+        "prefix": "" if order.is_key else order.prefix,
         **{name: getattr(order, field) for name, field in _FLAGS.items()},
         "creates_bucket": order.kind is jobs.Kind.FORK or bool(job.scope and job.scope.creates),
         "by": job.caller.name,

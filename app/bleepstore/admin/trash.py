@@ -72,7 +72,7 @@ def set_trash(bucket: str) -> dict[str, Any]:
 @bp.get("/buckets/<bucket>/trash/entries")
 @allowed(Effect.READ, LIST)
 def list_trash_entries(bucket: str) -> dict[str, Any]:
-    query, pair = call().query(*PAGED, "prefix", "since"), _pair(bucket)
+    query, pair = call().query(*PAGED, "key", "prefix", "since"), _pair(bucket)
     selection = _selection(query)._replace(since_ms=query.past_ms("since", call().store.now_ms()) or 0)
     if pair.bucket is not None:
         denials.before_listing_trash(call().permissions.request, pair.bucket, selection.prefix)
@@ -83,7 +83,7 @@ def list_trash_entries(bucket: str) -> dict[str, Any]:
 @bp.post("/buckets/<bucket>/trash/empty")
 @allowed(Effect.WRITE, EMPTY)
 def empty_trash(bucket: str) -> dict[str, Any]:
-    fields, pair, store = call().fields("prefix", "before", "after", "dry_run"), _pair(bucket), call().store
+    fields, pair, store = call().fields("key", "prefix", "before", "after", "dry_run"), _pair(bucket), call().store
     before_ms, is_dry_run = fields.past_ms("before", store.now_ms()), bool(fields.flag("dry_run"))
     selection = _selection(fields)._replace(before_ms=inf if before_ms is None else before_ms)
 
@@ -94,10 +94,11 @@ def empty_trash(bucket: str) -> dict[str, Any]:
     found = entries.empty(store, pair, selection, admit, is_dry_run=is_dry_run)
     before = None if before_ms is None else exact_time(before_ms)
     if found.entries and not is_dry_run:
-        call().log_options(bucket, f"prefix={selection.prefix}", f"before={before}", f"entries={len(found.entries)}")
+        chosen = f"{'key' if selection.is_key else 'prefix'}={selection.prefix}"
+        call().log_options(bucket, chosen, f"before={before}", f"entries={len(found.entries)}")
     size_bytes = sum(each.row.size_bytes for each in found.entries)
     result = {"entries": len(found.entries), "size_bytes": size_bytes, "before": before, "next": _cursor(found)}
-    return result | {"warnings": list(_remainders(pair, selection.prefix))}
+    return result | {"warnings": list(_remainders(pair, selection))}
 
 
 def _set(pair: settings.Pair, fields: Fields) -> None:
@@ -144,24 +145,25 @@ def _hides_entries(pair: settings.Pair) -> bool:
     return not call().permissions.is_root and pair.may_have_earlier(call().store.now_ms())
 
 
-def _remainders(pair: settings.Pair, prefix: str) -> Iterator[str]:
-    """Yield what somebody who erases a prefix must know: where its data may still be."""
+def _remainders(pair: settings.Pair, selection: entries.Selection) -> Iterator[str]:
+    """Yield what somebody who erases a key or a prefix must know: where its data may still be."""
     if _hides_entries(pair):
         yield f"The trash may hold entries of an earlier bucket named {pair.name}, which only root can remove."
-    query = VersionQuery(pair.name, prefix, limit=1)
-    if prefix and pair.bucket is not None and call().store.metadata.list_versions(query, brief=True).entries:
-        yield "The bucket itself still has objects, old versions or delete markers under this prefix."
+    query = VersionQuery(pair.name, selection.prefix, limit=1)
+    if selection.prefix and pair.bucket is not None and selection.page(call().store.metadata, query).entries:
+        where = "key" if selection.is_key else "prefix"
+        yield f"The bucket itself still has objects, old versions or delete markers under this {where}."
 
 
 def _selection(fields: Fields) -> entries.Selection:
-    prefix, cursor = fields.text("prefix") or "", fields.text("after")
+    (prefix, is_key), cursor = fields.key_or_prefix(), fields.text("after")
     version_id, _, key = (cursor or "").partition("/")
     if cursor and not (key and is_version_id(version_id)):
         raise ValidationError("after has to be the value of next in the previous response.")
     for each in filter(None, (prefix, key)):
         check_key(each)
     return entries.Selection(
-        prefix, after=(key, version_id) if cursor else None, has_earlier=call().permissions.is_root
+        prefix, after=(key, version_id) if cursor else None, has_earlier=call().permissions.is_root, is_key=is_key
     )
 
 

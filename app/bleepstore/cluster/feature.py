@@ -16,7 +16,14 @@ from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.metadata import properties
 from bleepstore.storage.erasure.disks.directory import BLOBS
-from bleepstore.storage.peers.record_format import ACCOUNTS, LAST_USE, TRASH, WRITABLE_ORIGINS, RecordFormat
+from bleepstore.storage.peers.record_format import (
+    ACCOUNTS,
+    LAST_USE,
+    TRASH,
+    TRASH_RULES,
+    WRITABLE_ORIGINS,
+    RecordFormat,
+)
 
 
 class Cluster(Feature):
@@ -31,6 +38,7 @@ class Cluster(Feature):
                 record_last_use=RecordFormat(directory, LAST_USE).is_shared,
                 know_writable_origins=RecordFormat(directory, WRITABLE_ORIGINS).is_shared,
                 know_trash=RecordFormat(directory, TRASH).is_shared,
+                know_trash_rules=RecordFormat(directory, TRASH_RULES).is_shared,
             )
             parts.features.provide(upgrades)
         if config.is_cluster and config.storage.uses_pool:

@@ -39,6 +39,7 @@ class NodeUpgrades:
     record_last_use: Callable[[], bool] = lambda: True  # of access keys and roles
     know_writable_origins: Callable[[], bool] = lambda: True
     know_trash: Callable[[], bool] = lambda: True
+    know_trash_rules: Callable[[], bool] = lambda: True
 
     @classmethod
     def from_config(cls, _: Config) -> Self:

@@ -36,6 +36,13 @@ def entries[Query: (BucketQuery, ListQuery, VersionQuery, UploadQuery), Entry](
         yield from page
 
 
+def page_of_key(metadata: MetadataStore, query: VersionQuery) -> Page[Version]:
+    """Like `MetadataStore.list_versions`, but only for the key that equals the query's prefix."""
+    page = metadata.list_versions(query)
+    own = tuple(each for each in page.entries if each.key == query.prefix)
+    return page if len(own) == len(page.entries) else Page(own)
+
+
 def bucket_names(metadata: MetadataStore) -> Iterator[str]:
     """Yield the names of all owners' buckets, in order."""
     return (each.name for each in entries(metadata.list_buckets, BucketQuery(None, limit=PAGE_ROWS)))

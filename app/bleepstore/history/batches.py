@@ -12,11 +12,12 @@ from operator import attrgetter
 from typing import ClassVar, Final, NamedTuple
 
 from bleepstore import runtime
-from bleepstore.core import object_log
+from bleepstore.core import iterate, object_log
 from bleepstore.core.buckets import object_lock
 from bleepstore.core.commits import commits_to
 from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.core.feed.describe import op_id, replication_state, update_op_id
+from bleepstore.core.hooks import NodeUpgrades
 from bleepstore.core.lifecycle.rules import written_here_ms
 from bleepstore.core.lifecycle.transitions import schedule_restore_rechecks
 from bleepstore.core.store import Store
@@ -24,7 +25,14 @@ from bleepstore.core.trash.settings import find_trash
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.annotations import COUNT_MAX
 from bleepstore.domain.config.names import TRASH, TRASH_OF
-from bleepstore.domain.errors import AccessDenied, ConditionalRequestConflict, NoSuchBucket, PreconditionFailed, S3Error
+from bleepstore.domain.errors import (
+    AccessDenied,
+    ConditionalRequestConflict,
+    NoSuchBucket,
+    PreconditionFailed,
+    S3Error,
+    ServiceUnavailable,
+)
 from bleepstore.domain.names import IDENTIFIER_LENGTH, VERSION_TIME_DIGITS, new_version_id
 from bleepstore.domain.object_lock import lock_for_new_object
 from bleepstore.domain.object_records import DELETE, WRITE, ObjectRecord
@@ -110,17 +118,19 @@ class Batch(ABC):
     def query_after(self, bucket: Bucket, key: str) -> VersionQuery:
         return VersionQuery(bucket.name, self.job.order.prefix, after=key, limit=PAGE_ROWS)
 
+    def list_versions(self, query: VersionQuery) -> Page[Version]:
+        metadata = self.store.metadata
+        return iterate.page_of_key(metadata, query) if self.job.order.is_key else metadata.list_versions(query)
+
     def page_after(self, key: str) -> Page[KeyHistory]:
         metadata, cut = self.store.metadata, self.cut
-        page = timeline.page_at(metadata.list_versions, self.query_after(self.source, key), cut)
+        page = timeline.page_at(self.list_versions, self.query_after(self.source, key), cut)
         if self.job.order.at_ms is None or TRASH not in self.source.documents:
             return page
         trash = find_trash(metadata, self.source.name)
         if trash is None:
             return page
-        return timeline.with_trash(
-            page, metadata.list_versions, self.query_after(trash, key), cut, self.source.created_ms
-        )
+        return timeline.with_trash(page, self.list_versions, self.query_after(trash, key), cut, self.source.created_ms)
 
     def steps_for(self, page: Page[KeyHistory]) -> list[Step]:
         self.require_listing()
@@ -309,6 +319,12 @@ def _reverts_encryption(newest: Version | None, copy: Version) -> bool:
     if copy.encryption is None:
         return True
     return (copy.encryption.kind, copy.encryption.key_id) != (newest.encryption.kind, newest.encryption.key_id)
+
+
+def require_upgraded_nodes(store: Store) -> None:
+    """Any node may run a job, and all read its record. Raises: ServiceUnavailable."""
+    if not store.features[NodeUpgrades].know_trash_rules():
+        raise ServiceUnavailable("This job can run once all nodes of the cluster have been upgraded.")
 
 
 def commit_removals(store: Store, bucket: Bucket, removals: Sequence[tuple[Removal, None, str]], via: str) -> None:

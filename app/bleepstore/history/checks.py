@@ -44,8 +44,7 @@ def gaps(store: Store, order: Order, source: Bucket) -> Iterator[str]:
     if order.at_ms is None or order.kind is Kind.RESTORE:
         return
     if order.at_ms < source.created_ms and not order.trusts_replicas:
-        scope = f" that begins with {order.prefix!r}" if order.prefix else ""
-        effect = f", so --delete takes every key{scope} for a new one and deletes it" if order.deletes else ""
+        effect = f", so --delete takes every key{order.keys_text} for a new one and deletes it" if order.deletes else ""
         yield f"The bucket {source.name} was only created at {exact_time(source.created_ms)}{effect}."
     if (kept_ms := _kept_since_ms(store, source)) is not None:
         if order.at_ms >= kept_ms:
@@ -117,8 +116,7 @@ def warnings(batch: Batch, progress: Progress) -> Iterator[str]:
     if order.kind is Kind.RESTORE:
         yield from _about_restore(batch, progress)
     elif not progress.of("keys"):
-        scope = f" that begin with {order.prefix!r}" if order.prefix else ""
-        yield f"The bucket has no keys{scope}."
+        yield f"The bucket has no keys{order.keys_text}."
     if count := progress.of("late_replicas"):
         yield (
             f"Replicas of {count:,} of the keys are dated before that time, but arrived after it. They are ignored, and "
@@ -162,9 +160,8 @@ def _against_restore(batch: Batch, checked: Progress) -> Iterator[str]:
             f"with `bleepstore admin trash set {target.name} --keep 1d`."
         )
     if not checked.of("keys"):
-        scope = f" under {order.prefix!r}" if order.prefix else ""
         since = "" if order.at_ms is None else f" since {exact_time(order.at_ms)}"
-        yield f"The trash of {order.bucket} has no entries{scope}{since}."
+        yield f"The trash of {order.bucket} has no entries{order.keys_text}{since}."
     elif checked.of(Outcome.EARLIER) == checked.of("keys"):
         yield f"All entries are from an earlier bucket named {order.bucket}. To restore them, add --earlier."
 
@@ -189,6 +186,6 @@ def _expiring(order: Order, bucket: Bucket) -> Iterator[Rule]:
         return
     for rule in lifecycle.configuration(bucket).rules:
         prefix = rule.filter.prefix or ""
-        overlaps = prefix.startswith(order.prefix) or order.prefix.startswith(prefix)
+        overlaps = order.covers(prefix) or order.prefix.startswith(prefix)
         if overlaps and (rule.noncurrent_days is not None or rule.newer_noncurrent is not None):
             yield rule

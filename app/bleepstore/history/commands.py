@@ -18,6 +18,7 @@ from bleepstore.domain.names import check_key
 from bleepstore.domain.special_buckets.fork_rules import ForkRules
 from bleepstore.domain.types import Bucket
 from bleepstore.history import checks, fork, jobs, restore
+from bleepstore.history.batches import require_upgraded_nodes
 from bleepstore.history.callers import Caller
 from bleepstore.history.jobs import Job, Kind, Order, State
 from bleepstore.history.rounds import batch_for
@@ -84,6 +85,8 @@ def _check(store: Store, job: Job) -> None:
         )
     if order.prefix:
         check_key(order.prefix)
+    if order.is_key:
+        require_upgraded_nodes(store)
     batch = batch_for(job, job.caller.request(store, job.id))
     batch.require_listing()
     if order.kind is Kind.FORK:

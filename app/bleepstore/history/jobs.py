@@ -81,11 +81,22 @@ class Order(NamedTuple):
     trusts_replicas: bool = False
     overwrites: bool = False
     takes_earlier: bool = False
+    is_key: bool = False  # `prefix` is a whole key, so longer keys are left out
+
+    @property
+    def keys_text(self) -> str:
+        """The words that follow "keys" or "entries" in a message. They are empty for a whole bucket."""
+        if not self.prefix:
+            return ""
+        return f" named {self.prefix!r}" if self.is_key else f" under {self.prefix!r}"
+
+    def covers(self, name: str) -> bool:
+        return name == self.prefix if self.is_key else name.startswith(self.prefix)
 
     def conflicts_with(self, other: Order) -> bool:
         if self.is_dry_run or other.is_dry_run or (self.target or self.bucket) != (other.target or other.bucket):
             return False
-        return bool(self.target) or self.prefix.startswith(other.prefix) or other.prefix.startswith(self.prefix)
+        return bool(self.target) or self.covers(other.prefix) or other.covers(self.prefix)
 
 
 class Scope(NamedTuple):

@@ -95,16 +95,14 @@ class RestoreBatch(Batch):
         return Cut(-inf if self.job.order.at_ms is None else self.job.order.at_ms - 1)
 
     def page_after(self, key: str) -> Page[KeyHistory]:
-        metadata, since_ms = self.store.metadata, self.cut.at_ms
+        since_ms = self.cut.at_ms
         query = self.query_after(self.trash, key)
-        page = metadata.list_versions(query)
+        page = self.list_versions(query)
         rows = [each for each in page.entries if each.modified_ms > since_ms]
         keys = list(dict.fromkeys([*(each.key for each in rows), *([page.last] if page.is_truncated else ())]))
         in_target = self._newest_rows(self.target, keys)
         in_origin = in_target if self._is_in_place else self._newest_rows(self._origin, keys)
-        rest = (
-            each for each in timeline.rest_of_key(metadata.list_versions, query, page) if each.modified_ms > since_ms
-        )
+        rest = (each for each in timeline.rest_of_key(self.list_versions, query, page) if each.modified_ms > since_ms)
         found = [
             self._choose(Lost(name, in_target.get(name)), map(Kept.of, entries), in_origin.get(name))
             for name, entries in groupby(paced(chain(rows, rest)), lambda row: row.key)

@@ -44,6 +44,18 @@ def test_emptying_removes_only_what_its_dialog_has_counted(site, root):
     assert keys(root.get(at(bucket, "/trash")).text) == ["team/same", "teammate"]
 
 
+def test_name_without_a_final_slash_means_that_key(site, root):
+    lost = ["a/471", "a/471.sig", "a/4711/b"]
+    delete(site, bucket := with_trash(site, dict.fromkeys(lost, b"lost")), lost)
+    moment()
+    assert keys(root.get(at(bucket, "/trash", prefix="a/471")).text) == ["a/471"]
+    _, page = run(root, "/bucket-job/confirm", id=run(root, at(bucket, "/trash/restore", prefix="a/471"))[0])
+    assert (list(site.contents(bucket)), f"Restore {bucket}/a/471" in page) == (["a/471"], True)
+    dialog = root.post(at(bucket, "/trash/ask", prefix="a/471")).text
+    assert root.post(at(bucket, "/trash/empty"), **hidden(dialog)).status_code == 204
+    assert keys(root.get(at(bucket, "/trash", prefix="a/")).text) == lost[1:]
+
+
 def test_visitor_without_admin_actions_learns_nothing_of_the_trash(site, root):
     bucket, client = with_trash(site), site.client(site.user(allow("s3:*")))
     delete(site, bucket, ["teammate"])

@@ -79,6 +79,24 @@ def test_deletes_and_overwrites_are_listed_and_undone(server, s3, bucket, trash,
 
 
 @pytest.mark.full
+def test_a_key_leaves_out_longer_keys(server, s3, bucket, trash):
+    trash("set", bucket, "--keep", "1w")
+    for key in ("a.pdf", "a.pdf.sig"):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"old")
+    then = moment()
+    for key in ("a.pdf", "a.pdf.sig"):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"new")
+    assert json.loads(trash("list", bucket, "--key", "a.pdf", "--json")[0])["key"] == "a.pdf"
+    trash("restore", bucket, "--key", "a.pdf", "--into", f"new-{bucket}")
+    assert_serves(s3, f"new-{bucket}", {"a.pdf": b"old"})
+    assert "--key=a.pdf" in command(server, "admin", "buckets", "rewind", bucket, "--to", then, "--key", "a.pdf")[0]
+    assert_serves(s3, bucket, {"a.pdf": b"old", "a.pdf.sig": b"new"})
+    assert trash("empty", bucket, "--key", "a.p") == (f"0 entries with 0 B removed from the trash of {bucket}.\n", "")
+    assert "under this key" in trash("empty", bucket, "--key", "a.pdf")[1]
+    assert json.loads(trash("list", bucket, "--json")[0])["key"] == "a.pdf.sig"
+
+
+@pytest.mark.full
 def test_set_changes_only_what_is_given_and_warns_of_the_space(server, s3, bucket, trash):
     def after(*flags):
         found = json.loads(trash("set", bucket, *flags, "--json")[0])
@@ -101,6 +119,8 @@ def test_set_changes_only_what_is_given_and_warns_of_the_space(server, s3, bucke
 def test_bad_input_names_its_cause_and_removes_nothing(bucket, trash, damaged):
     for words, status, cause in (
         (("empty", bucket, "--prefix", ""), 2, "the prefix is empty"),
+        (("empty", bucket, "--key", ""), 2, "the key is empty"),
+        (("restore", bucket, "--key", "a", "--prefix", "b"), 2, "not allowed with"),
         (("empty", bucket, "--before", ""), 2, "such as 2h"),
         (("empty", f"{bucket}/other"), 2, "--prefix selects a folder"),
         (("empty", f"{bucket}--trash"), 1, "is a trash"),

@@ -9,7 +9,7 @@ from bleepstore.domain.quotas import ROOT_ID
 from bleepstore.domain.trash import trash_name
 from bleepstore.domain.types import Versioning
 from bleepstore.history.jobs import Kind
-from tests.api.history.workbench import outcomes
+from tests.api.history.workbench import Object, outcomes
 from tests.api.trash.bench import KEEP_S
 from tests.unit.core.world import OWNER
 
@@ -151,3 +151,17 @@ def test_it_overwrites_nothing_that_would_be_lost(bench):
     settings.turn_off(bench.store, bench.pair)
     assert "would be lost" in failure(bench, overwrites=True)
     assert bodies(bench) == {"k": b"precious"}
+
+
+@pytest.mark.parametrize("depth", [1, 3, 7])  # a page has three rows
+def test_one_key_is_listed_restored_forked_and_rewound_without_longer_ones(bench, depth):
+    for key in ("j", "k", "k.sig", "k/inner"):
+        bench.put(key, b"good")
+    at_ms, one = bench.tick(), {"prefix": "k", "is_key": True}
+    for key in ("j", *["k"] * depth, "k.sig", "k/inner"):
+        bench.put(key, b"bad")
+    assert [each.row.key for each in bench.listed(**one)] == ["k"] * depth
+    for job in (bench.restore(at_ms, target="into", **one), bench.run(Kind.FORK, at_ms=at_ms, **one)):
+        assert bench.objects(job.order.target) == {"k": Object(b"good")}
+    bench.run(Kind.REWIND, at_ms=at_ms, **one)
+    assert [key for key, each in bench.objects().items() if each.body == b"good"] == ["k"]

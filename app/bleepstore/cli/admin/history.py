@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime
 from functools import partial
 from typing import Final
@@ -17,14 +17,14 @@ from bleepstore.cli.admin.waiting import Activity, Report, Work, wait
 from bleepstore.domain import past_times
 from bleepstore.observe.terminal import printable
 
-_COLUMNS: Final = ("id", "kind", "bucket", "target", "prefix", "by", "began", "state")
+_COLUMNS: Final = ("id", "kind", "bucket", "target", "key_or_prefix", "by", "began", "state")
 FLAGS: Final = {
     "dry_run": "show what would happen, and change nothing",
     "accept_gaps": "continue even if versions from that time may be missing",
     "skip_denied": "skip the keys to which a policy denies you access",
     "trust_replica_times": "date replicas by the time that their sender gave them, not by their arrival",
 }
-_FIELDS: Final = ("target", "time", "prefix", "delete", "read_only", *FLAGS)
+_FIELDS: Final = ("target", "time", "key", "prefix", "delete", "read_only", *FLAGS)
 
 
 def add_history(add: Add) -> None:
@@ -51,7 +51,7 @@ def add_history(add: Add) -> None:
     )
     fork.add_argument("--read-only", action="store_true", help="keep the fork read-only until `admin buckets thaw`")
     for parser in (rewind, fork):
-        parser.add_argument("--prefix", metavar="TEXT", help="include only the keys that start with TEXT")
+        add_keys(parser)
         add_flags(parser, FLAGS)
     named(add("thaw", _thaw, "Make a frozen fork writable.", "BUCKET"), "buckets", type=bucket_name)
     add("jobs", _list, "List the running and recent rewinds, forks and restores from a trash.")
@@ -60,6 +60,12 @@ def add_history(add: Add) -> None:
     )
     waiting("cancel", _cancel, "Stop a rewind, fork or restore. What it has written so far is kept.", "ID")
     waiting("discard", _start, "Delete an unfinished fork.", "BUCKET")
+
+
+def add_keys(parser: argparse.ArgumentParser, prefix_type: Callable[[str], str] = str) -> None:
+    either = parser.add_mutually_exclusive_group()
+    either.add_argument("--key", type=_key, help="include only this key")
+    either.add_argument("--prefix", type=prefix_type, metavar="TEXT", help="include only the keys that start with TEXT")
 
 
 def add_flags(parser: argparse.ArgumentParser, meanings: Mapping[str, str]) -> None:
@@ -96,6 +102,12 @@ def run_job(client: AdminClient, options: Options, path: Iterable[str], fields: 
     _require_success(_follow(client, job, options))
 
 
+def _key(text: str) -> str:
+    if not text:  # an unset shell variable gives this
+        raise argparse.ArgumentTypeError("the key is empty; to include all keys, leave out --key")
+    return text
+
+
 def _start(client: AdminClient, options: Options) -> None:
     run_job(client, options, (options.action,), _FIELDS)
 
@@ -119,7 +131,8 @@ def _list(client: AdminClient, options: Options) -> None:
     jobs = client.request("GET", "bucket-jobs")["jobs"]
     if not prints_json(jobs, options):
         rows = [each | {"kind": history_results.kind_of(each), "state": _activity_of(each)} for each in jobs]
-        sys.stdout.write(tables.table((each | {"prefix": each["prefix"] or None} for each in rows), _COLUMNS))
+        rows = [each | {"key_or_prefix": each.get("key") or each["prefix"] or None} for each in rows]
+        sys.stdout.write(tables.table(rows, _COLUMNS))
 
 
 def _follow(client: AdminClient, job: Report, options: Options) -> Report:

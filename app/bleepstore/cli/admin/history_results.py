@@ -40,11 +40,11 @@ _REMEDIES: Final = {
 def describe(job: Report, command: CommandLine) -> str:
     counts = job["counts"]
     head = {"job": f"{job['id']}, {kind_of(job)}, {state_of(job)}", "bucket": job["bucket"]}
-    prefix = job["prefix"] and repr(job["prefix"])
+    keys = {"key": repr(job["key"])} if job.get("key") else {"prefix": job["prefix"] and repr(job["prefix"])}
     if job["kind"] == "restore":
-        head |= {"into": job["target"], "prefix": prefix, "since": job["time"]}
+        head |= {"into": job["target"], **keys, "since": job["time"]}
     elif job["kind"] != "discard":
-        head |= {"fork": job["target"], "prefix": prefix, "as_of": job["time"] or job["began"]}
+        head |= {"fork": job["target"], **keys, "as_of": job["time"] or job["began"]}
     if counts["size_bytes"]:
         sizes = {"shared": counts["size_bytes"] - counts["inline_bytes"], "really copied": counts["inline_bytes"]}
         verb = "would be " if job["total"] is None else ""
@@ -101,6 +101,7 @@ def _after_rewind(job: Report, command: CommandLine) -> Iterator[str]:
         yield "Nothing was changed."
         return
     wanted = {
+        f"--key={job.get('key')}": job.get("key"),
         f"--prefix={job['prefix']}": job["prefix"],
         "--delete": counts["undeleted"] or job["state"] != "done",  # then the counts may lack the last batch
         "--skip-denied": job["skip_denied"],
@@ -126,7 +127,7 @@ def _after_restore(job: Report, command: CommandLine) -> Iterator[str]:
     elif is_done and not any(counts[each] for each in _CHANGES):
         yield "Nothing was changed."
     if not is_done:
-        values = {"since": job["time"], "prefix": job["prefix"], "into": job["target"]}
+        values = {"since": job["time"], "key": job.get("key"), "prefix": job["prefix"], "into": job["target"]}
         flags = [f"--{name}={value}" for name, value in values.items() if value]
         flags += [f"--{name.replace('_', '-')}" for name in ("overwrite", "earlier", "skip_denied") if job[name]]
         yield "Some keys may have been restored. To restore the others, run:"

@@ -55,8 +55,7 @@ def add_trash(add: Add) -> None:
     restore = of_bucket("restore", _restore, "Bring deleted and overwritten objects back from the trash.")
     empty = of_bucket("empty", _empty, "Remove entries from the trash for good.")
     for parser in (listing, restore, empty):
-        kind = _erased_prefix if parser is empty else str
-        parser.add_argument("--prefix", type=kind, metavar="TEXT", help="include only the keys that start with TEXT")
+        history.add_keys(parser, _erased_prefix if parser is empty else str)
     add_time(listing, "--since", "list only what was removed from then on")
     add_time(restore, "--since", "undo only the removals from then on")
     add_time(empty, "--before", "include only the entries from before then")
@@ -118,7 +117,9 @@ def _with_state(found: Report) -> Report:
 
 
 def _list(client: AdminClient, options: Options) -> None:
-    entries = client.all(f"buckets/{options.name}/trash/entries", prefix=options.prefix, since=options.since)
+    entries = client.all(
+        f"buckets/{options.name}/trash/entries", key=options.key, prefix=options.prefix, since=options.since
+    )
     if options.as_json:
         sys.stdout.writelines(f"{printable_json(each)}\n" for each in entries)
         return
@@ -141,11 +142,13 @@ def _notes(entry: Report) -> list[str]:
 
 
 def _restore(client: AdminClient, options: Options) -> None:
-    history.run_job(client, options, ("trash", "restore"), ("since", "prefix", "into", *_RESTORE_FLAGS))
+    history.run_job(client, options, ("trash", "restore"), ("since", "key", "prefix", "into", *_RESTORE_FLAGS))
 
 
 def _empty(client: AdminClient, options: Options) -> None:
     body = {"prefix": options.prefix, "before": options.before, "dry_run": options.dry_run}
+    if options.key:
+        body["key"] = options.key
     total = Counter(entries=0, size_bytes=0)
     try:
         with Display() as display:

@@ -9,16 +9,17 @@ import flask
 from bleepstore.console import forms, gateway
 from bleepstore.console.errors import Failure
 from bleepstore.console.pages import done, render
+from bleepstore.domain.names import as_folder
 
 bp = flask.Blueprint("bucket_jobs", __name__)
 
 POLL_S: Final = 1
 
-_COMMON: Final = ("time", "prefix", "accept_gaps", "skip_denied", "trust_replica_times")
+_COMMON: Final = ("time", "key", "prefix", "accept_gaps", "skip_denied", "trust_replica_times")
 _FIELDS: Final = {
     "rewind": (*_COMMON, "delete"),
     "fork": (*_COMMON, "target", "read_only"),
-    "restore": ("time", "prefix", "target", "overwrite", "earlier", "skip_denied"),
+    "restore": ("time", "key", "prefix", "target", "overwrite", "earlier", "skip_denied"),
 }
 _RESTORE_NAMES: Final = {"time": "since", "target": "into"}  # a restore's request has other names than its record
 
@@ -30,7 +31,7 @@ def preview_rewind(bucket: str) -> flask.Response:
 
 @bp.post("/buckets/<bucket>/trash/restore")
 def preview_restore(bucket: str) -> flask.Response:
-    order = {"prefix": forms.exact("prefix"), "time": forms.text("since"), "target": forms.optional("into_bucket")}
+    order = {"time": forms.text("since"), "target": forms.optional("into_bucket"), **chosen(forms.exact("prefix"))}
     flags = {name: bool(forms.text(name)) for name in ("overwrite", "earlier")}
     return _start(bucket, "restore", {**order, **flags, "dry_run": True})
 
@@ -106,12 +107,17 @@ def preview_undo() -> flask.Response:
     if job["kind"] != "rewind" or job["dry_run"] or not job["ended"]:
         raise Failure("Only a rewind that has ended can be undone.", 409)
     deletes = bool(job["counts"]["undeleted"]) or job["state"] == "failed"  # then the counts may lack the last batch
-    order = {"time": job["began"], "prefix": job["prefix"], "delete": deletes, "skip_denied": job["skip_denied"]}
+    order = {name: job[name] for name in ("key", "prefix", "skip_denied")} | {"time": job["began"], "delete": deletes}
     return _start(job["bucket"], "rewind", order | {"dry_run": True})
 
 
+def chosen(name: str) -> dict[str, str]:
+    """Return the admin API's field for a folder or, if `name` has no final slash, for that one key."""
+    return {"prefix" if name == as_folder(name) else "key": name}
+
+
 def _requested(flag: str) -> dict[str, object]:
-    return {"prefix": forms.exact("prefix"), **{name: bool(forms.text(name)) for name in (flag, "trust_replica_times")}}
+    return {**chosen(forms.exact("prefix")), **{name: bool(forms.text(name)) for name in (flag, "trust_replica_times")}}
 
 
 def _job() -> Any:

@@ -9,6 +9,7 @@ import flask
 
 from bleepstore.console import context, forms, gateway
 from bleepstore.console.errors import Failure, attempt, reworded
+from bleepstore.console.history.jobs import chosen
 from bleepstore.console.objects import reach
 from bleepstore.console.objects.listing import PAGE_ROWS
 from bleepstore.console.objects.progress import Progress
@@ -47,7 +48,7 @@ def turn_off(bucket: str) -> flask.Response:
 def page(bucket: str) -> str:
     trash, prefix = _status(bucket), forms.exact("prefix")
     since = exact_time(forms.moment_ms("since", context.store().now_ms())) if forms.text("since") else None
-    query = {"prefix": prefix, "since": since, "after": forms.exact("after") or None, "limit": str(PAGE_ROWS)}
+    query = {**chosen(prefix), "since": since, "after": forms.exact("after") or None, "limit": str(PAGE_ROWS)}
     found = attempt(gateway.admin, "GET", "buckets", bucket, "trash", "entries", query=query)
     can = reach.in_folder(bucket, "") if trash["bucket_exists"] else None
     return render("trash/entries", bucket=bucket, prefix=prefix, since=since, trash=trash, found=found, can=can)
@@ -93,5 +94,5 @@ def _set(bucket: str, body: dict[str, object]) -> flask.Response:
 
 
 def _empty(bucket: str, prefix: str, before: str, after: str | None, *, is_dry_run: bool) -> Any:
-    body = {"prefix": prefix, "before": before, "after": after, "dry_run": is_dry_run}
+    body = {**chosen(prefix), "before": before, "after": after, "dry_run": is_dry_run}
     return gateway.admin("POST", "buckets", bucket, "trash", "empty", body=body)

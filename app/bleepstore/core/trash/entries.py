@@ -17,7 +17,7 @@ from bleepstore.domain.config.names import TRASH
 from bleepstore.domain.errors import NoSuchBucket, PreconditionFailed, S3Error, SlowDown
 from bleepstore.domain.object_records import DELETE, ObjectRecord
 from bleepstore.domain.trash import Kept
-from bleepstore.domain.types import ANY_SEQUENCE, Bucket, Guard, Removal, Version, Versioning, VersionQuery
+from bleepstore.domain.types import ANY_SEQUENCE, Bucket, Guard, Page, Removal, Version, Versioning, VersionQuery
 from bleepstore.metadata.base import MetadataStore, attempts_at
 from bleepstore.metadata.features.objects import read_each
 from bleepstore.runtime import paced
@@ -33,6 +33,10 @@ class Selection(NamedTuple):
     before_ms: float = inf
     after: tuple[str, str] | None = None  # the key and the id of the row at which the last page ended
     has_earlier: bool = False  # whether to include the entries of earlier buckets of the same name
+    is_key: bool = False  # `prefix` is a whole key, so longer keys are left out
+
+    def page(self, metadata: MetadataStore, query: VersionQuery) -> Page[Version]:
+        return iterate.page_of_key(metadata, query) if self.is_key else metadata.list_versions(query)
 
 
 class Found(NamedTuple):
@@ -121,4 +125,4 @@ def _rows(metadata: MetadataStore, pair: Pair, selection: Selection) -> Iterator
         key, version_id = selection.after or ("", None)
         query = VersionQuery(pair.trash.name, selection.prefix, after=key, after_version_id=version_id)
         with suppress(NoSuchBucket):  # its last entry has just expired
-            yield from map(Kept.of, iterate.entries(metadata.list_versions, query))
+            yield from map(Kept.of, iterate.entries(partial(selection.page, metadata), query))

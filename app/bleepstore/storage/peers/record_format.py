@@ -17,8 +17,9 @@ PACKS: Final = 7  # disks have packs, so their node cannot go back to an earlier
 LAST_USE: Final = 8  # the node records the uses of keys and roles, so the absence of a record means something
 WRITABLE_ORIGINS: Final = 9  # its scans keep what only the rows of a writable origin hold
 TRASH: Final = 10  # it puts the versions that it destroys into their bucket's trash
+TRASH_RULES: Final = 11  # it reads an entry's `exposure`, and runs jobs that name a key or skip what was private
 # The formats that some release which may serve beside this one does not know.
-NEW: Final = (ACCOUNTS, PACKS, LAST_USE, WRITABLE_ORIGINS, TRASH)
+NEW: Final = (ACCOUNTS, PACKS, LAST_USE, WRITABLE_ORIGINS, TRASH, TRASH_RULES)
 NEWEST: Final = max(NEW)
 
 
