@@ -12,7 +12,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.config.names import ORIGIN, READ_ONLY
 from bleepstore.domain.errors import BucketReadOnly, NoSuchBucket, S3NotImplemented
 from bleepstore.domain.special_buckets import rules_of
-from bleepstore.domain.types import Bucket, Lookup, Version
+from bleepstore.domain.types import NULL_VERSION, Bucket, Lookup, Version
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import (
     LOOK_UPS_MAX,
@@ -100,6 +100,17 @@ def require_indexed(found: Bucket) -> None:
 def write_through(store: Store, found: Bucket) -> WriteThrough | None:
     """Return what changes the objects of a bucket with a writable origin, and None for any other bucket."""
     return store.features[OriginAccess].write_through(store, found) if ORIGIN in found.documents else None
+
+
+def ask_origin(store: Store, missed: Lookup, key: str, version_id: str | None) -> Lookup:
+    """Repeat a lookup that has found no version, if a writable origin has an object that no scan has seen yet.
+
+    A client that finds no object may go on to write one. Raises: ServiceUnavailable.
+    """
+    origin = write_through(store, missed.bucket) if version_id in (None, NULL_VERSION) else None
+    if origin is None or not origin.index(key):
+        return missed
+    return version(store, missed.bucket.name, key, version_id, with_bytes=True)
 
 
 def require_writable(store: Store, found: Bucket, what: str | None) -> None:

@@ -14,8 +14,6 @@ from bleepstore.config.paths.description import origin_location
 from bleepstore.config.values.origins import Origin, folder_of
 from bleepstore.core import bodies, lookup
 from bleepstore.core.hooks import OriginAccess
-from bleepstore.core.integrity.expected import expected_of
-from bleepstore.core.integrity.readers import verifying
 from bleepstore.core.mode import Effect
 from bleepstore.core.objects.read import Chunks
 from bleepstore.core.store import Store
@@ -23,8 +21,9 @@ from bleepstore.domain.config.origins import attachment_of, findings_of, origin_
 from bleepstore.domain.errors import DamagedData, S3Error, SlowDown
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.types import NULL_VERSION, BlobRef, Body, Bucket, Listed, ListQuery, Page, Version
-from bleepstore.origins import fill, marks, status
+from bleepstore.origins import checksums, fill, marks, status
 from bleepstore.origins.key_locks import KeyLocks
+from bleepstore.origins.probes import Probes
 from bleepstore.origins.read_copies import ReadCopies
 from bleepstore.origins.refresh import refresh
 from bleepstore.origins.rows import describe
@@ -34,7 +33,6 @@ from bleepstore.origins.sources.factory import source_for
 from bleepstore.origins.writes import OriginWrites
 
 UPDATES_AT_ONCE: Final = 16
-VERIFIED_AT_ONCE_BYTES: Final = 64 << 10  # hashing this much costs less than switching to a thread
 FOLDERS_MAX: Final = 10_000  # to cache; deleted buckets leave theirs behind
 
 
@@ -47,6 +45,7 @@ class Origins:
         self.scratch_dir = config.data_dir
         self.attached_count = 0  # of buckets, as the background task last saw it
         self.locks = KeyLocks(config)
+        self.probes = Probes(self.locks)
         self._config = config
         self._folders: dict[str, Origin] = {}
         self._sources: dict[str, Source] = {}
@@ -95,9 +94,9 @@ class Origins:
         return origin_location(self._settings(name))
 
     def open(self, store: Store, version: Version, ref: BlobRef, start: int, length: int, is_copy: bool) -> Body:
-        name, token = origin_and_token(ref)
+        name = origin_and_token(ref)[0]
         with status.logging_outage(store, name):
-            body = self._open(store, self.source(store, name), version, token, start, length, is_copy)
+            body = self._open(store, self.source(store, name), version, start, length, is_copy)
         if not is_copy:
             self._copies.offer(store, ref, version)
         return body
@@ -166,18 +165,9 @@ class Origins:
         runtime.gather([partial(update, each) for each in resized], UPDATES_AT_ONCE)
         return bool(resized)
 
-    def _open(
-        self, store: Store, source: Source, version: Version, token: str, start: int, length: int, is_copy: bool
-    ) -> Body:
-        expected = expected_of(version)
+    def _open(self, store: Store, source: Source, version: Version, start: int, length: int, is_copy: bool) -> Body:
         try:
-            opened = source.read(version.key, token, start, length)
-            needs_verifying = is_copy or (expected.digest and store.verified.is_enabled)
-            if needs_verifying and length == version.size_bytes:
-                is_short = isinstance(opened.body, bytes) and length <= VERIFIED_AT_ONCE_BYTES
-                verify = partial(verifying, opened.body, expected)
-                body = verify() if is_short else opened.threads.offload(verify)
-                opened = opened._replace(body=body, next_at_once=lambda: None)
+            opened = checksums.open_verified(store, source, version, start, length, is_copy=is_copy)
         except (ObjectChanged, Unreadable, DamagedData) as error:
             self._on_failure(store, version, error)
             raise
@@ -193,6 +183,11 @@ class Origins:
         attachment = attachment_of(found.bucket)
         if attachment is None or row is None or row.content.blob != version.content.blob:
             return
+        if isinstance(
+            error, DamagedData
+        ):  # a block may show another program's change before the file's time is checked
+            with suppress(S3Error):
+                error = ObjectChanged() if has_changed(self.source(store, attachment.origin), row) else error
         if not (attachment.is_scanned and isinstance(error, ObjectChanged)):
             status.report_unreadable(store, bucket, row.key, error)
         elif attachment.location == self.location(attachment.origin) and not store.mode.refusal(Effect.CHANGE):

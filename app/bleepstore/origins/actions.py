@@ -143,7 +143,8 @@ def _scan(round_: OriginRound, request: Request) -> None:
         is_in_place = marks.before_scan(round_, source, request)
     Scan(round_, source, request, is_in_place=is_in_place).run()
     if source.settings.writable:
-        marks.after_scan(round_, source, is_in_place=is_in_place, is_shared=origins.locks.can_expire(round_.store))
+        is_shared = origins.locks.can_expire(round_.store)
+        marks.after_scan(round_, source, origins.probes, is_in_place=is_in_place, is_shared=is_shared)
 
 
 def _require_folder(round_: OriginRound, root: Source) -> None:

@@ -17,10 +17,12 @@ from bleepstore.util.sized_cache import DOCUMENTS_MAX_BYTES, parsed_bytes, sized
 EXPORT_START: Final = b'{"kind":"metadata","format":'
 START_BYTES: Final = 1_024  # enough for a gzip header, a table of codes, and EXPORT_START
 REPOSITORY_DEPTHS_MAX: Final = 4  # the folders of one key that are examined
+SNAPSHOTS_MAX: Final = 1_000  # the names in a folder "snapshots" that are examined
 
 # The layout is that of backup/format.py. Snapshots match too, in case bleepstore-backup.json is missing.
+_SNAPSHOT: Final = re.compile(r"[\d-]{10}T\d{6}Z-[0-9a-f]{4}")
 _REPOSITORY_SIGN: Final = re.compile(
-    r"(.*/)?(bleepstore-backup\.json|snapshots/[\d-]{10}T\d{6}Z-[0-9a-f]{4}/metadata\.txt)", re.DOTALL
+    rf"(.*/)?(bleepstore-backup\.json|snapshots/{_SNAPSHOT.pattern}/metadata\.txt)", re.DOTALL
 )
 _REPOSITORY_PARTS: Final = ("bleepstore-backup.json", "metadata/", "objects/", "running/", "snapshots/")
 _REPOSITORY_FOLDER: Final = re.compile(r"(?:\A|(?<=/))(?:metadata|objects|running|snapshots)/")
@@ -76,6 +78,14 @@ def is_in_repository(source: Source, key: str) -> bool:
             if source.describe(key[: found.start()] + _REPOSITORY_PARTS[0]):
                 return True
     return bool(repository_names(key))
+
+
+def may_be_in_repository(source: Source, key: str) -> bool:
+    """Return whether only a scan can tell that an object belongs to no backup repository."""
+    tops = [key[: found.start()] for found in _REPOSITORY_FOLDER.finditer(key)]
+    if len(tops) > REPOSITORY_DEPTHS_MAX or is_in_repository(source, key):
+        return True
+    return any(_SNAPSHOT.fullmatch(name) for top in tops for name in source.names_in(f"{top}snapshots/", SNAPSHOTS_MAX))
 
 
 def may_be_export(source: Source, entry: Entry) -> bool:

@@ -32,7 +32,7 @@ from bleepstore.domain.errors import (
 from bleepstore.domain.names import broken_new_bucket_rule, new_op_id
 from bleepstore.domain.types import Bucket, ListQuery, NewBucket
 from bleepstore.metadata.base import OutcomeUnknown, attempts_at
-from bleepstore.origins import commands, marks, status
+from bleepstore.origins import commands, marks, renamed, status
 from bleepstore.origins.access import origins_of
 from bleepstore.origins.exclusions import exclusions
 from bleepstore.origins.gateway_root import STATE, require_root, why_vanished, withhold
@@ -56,6 +56,7 @@ class Gateway:
         self.settings = config.storage.gateway
         self._config = config
         self._has_defaults = False
+        self._is_new_store = False  # until this process has attached the folders of a root that was new to the store
 
     def documents(self, store: Store, name: str) -> dict[str, str]:
         writes = Writes(marks.new_mark(), True, STATE.read(store.metadata).conditions)
@@ -143,9 +144,11 @@ class Gateway:
     def look(self, store: Store, owner_id: str) -> str:
         """Attach the new folders, create the default buckets once, and record the result. Return the error, or ""."""
         known = STATE.read(store.metadata)
+        self._is_new_store |= not known.location
         try:
             marks.require_upgraded(store)
             skipped = sorted(self._attach_new(store, self._marked_root(store), owner_id))
+            self._is_new_store = False
             if self.settings.writable and not self._has_defaults:
                 self._create_defaults(store, owner_id)
         except S3Error as failure:
@@ -178,7 +181,8 @@ class Gateway:
             if known.location and self._served(store):
                 require_root(store, source)
             root.create_mark()
-            conditions = root.probe()
+            with origins.probes.attempt(store, _ROOT, root.mark):
+                conditions = root.probe()
             STATE.update(store.metadata, lambda old: old._replace(location=location, conditions=conditions))
         return require_root(store, source)
 
@@ -192,16 +196,17 @@ class Gateway:
         entries, served = sorted(root.folders(FOLDERS_MAX)), self._served(store)
         if gone := set(known.withheld).difference(each.key for each in entries):
             STATE.update(store.metadata, lambda old: old._replace(withheld=tuple(sorted(set(old.withheld) - gone))))
+        vanished = sorted(served.difference(each.key for each in entries))
         for entry in runtime.paced(entries):
             name = entry.key
             if name in served or excluded.matched(f"{name}/"):
                 continue
-            if reason := why_no_bucket(entry, len(served)) or self._attach(store, root, name, owner_id):
+            if reason := why_no_bucket(entry, len(served)) or self._attach(store, root, name, owner_id, vanished):
                 yield Problem.of(name, reason)
             else:
                 served.add(name)
 
-    def _attach(self, store: Store, root: Writer, name: str, owner_id: str) -> str:
+    def _attach(self, store: Store, root: Writer, name: str, owner_id: str, vanished: list[str]) -> str:
         """Create the bucket of a folder. Return why it cannot have one, or ""."""
         bucket = find_bucket(store.metadata, name)
         if bucket and self.has(bucket):
@@ -209,13 +214,25 @@ class Gateway:
         if bucket or name in self._attached_otherwise():
             withhold(store, [name])
             return "another bucket has its name"
-        if name in STATE.read(store.metadata).withheld:
-            command = f"bleepstore admin origin attach {name} {self.settings.name}"
-            return f"a bucket of its name was deleted or discarded. To serve it, run `{command}`"
         with origins_of(store).locks.locked(store, _ROOT, name):
-            if root.is_taken(name):  # DeleteBucket may have removed it since the listing
-                commands.create_attached(store, self._spec(name, owner_id), Attachment(self._origin_of(name), ""))
+            # CreateBucket or DeleteBucket may have been running during the listing.
+            if find_bucket(store.metadata, name) or not root.is_taken(name):
+                return ""
+            if reason := self._why_withheld(store, name, vanished):
+                return f"{reason}. To serve it, run `bleepstore admin origin attach {name} {self.settings.name}`"
+            commands.create_attached(store, self._spec(name, owner_id), Attachment(self._origin_of(name), ""))
         return ""
+
+    def _why_withheld(self, store: Store, name: str, vanished: list[str]) -> str:
+        """Return why only the operator may attach a folder, or "". `vanished` are the buckets that lack their folder."""
+        folder = origins_of(store).source(store, self._origin_of(name))
+        if reason := renamed.foreign_mark(store, folder, is_new_store=self._is_new_store):
+            return reason
+        if name not in STATE.read(store.metadata).withheld:
+            if not any(renamed.has_objects_of(store, folder, each) for each in vanished):
+                return ""
+            withhold(store, [name])  # a discard would remove the evidence
+        return "its name or its objects have been another bucket's"
 
     def _create_defaults(self, store: Store, owner_id: str) -> None:
         for each in self._config.server.default_buckets:

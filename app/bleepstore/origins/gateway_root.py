@@ -25,7 +25,7 @@ class RootState(NamedTuple):
     error: str = ""
     skipped: int = 0  # folders that are no buckets
     skipped_examples: tuple[Problem, ...] = ()
-    # Folders that only the operator may attach, because their names have meant other buckets to clients and settings.
+    # Folders that only the operator may attach, because their names or their objects have been other buckets'.
     withheld: tuple[str, ...] = ()
 
 

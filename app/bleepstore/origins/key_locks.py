@@ -24,6 +24,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error, SlowDown
 from bleepstore.domain.types import Bucket
 from bleepstore.metadata import properties
+from bleepstore.origins.sources.spellings import folded
 from bleepstore.storage.local.files import as_s3_errors
 from bleepstore.util import file_modes
 
@@ -51,7 +52,9 @@ class KeyLocks:
     @contextmanager
     def locked(self, store: Store, bucket: Bucket, key: str) -> Iterator[None]:
         """Hold a key's lock, which the caller may have already. Raises: SlowDown, and the errors of the metadata."""
-        number = int.from_bytes(blake2b(f"{bucket.id}/{key}".encode(), digest_size=7).digest())
+        # An origin may merge two spellings. Where machines share it, its conditions keep their writes apart.
+        name = key if self.can_expire(store) else folded(key)
+        number = int.from_bytes(blake2b(f"{bucket.id}/{name}".encode(), digest_size=7).digest())
         if _HELD.get() == number:
             yield
             return

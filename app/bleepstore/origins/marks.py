@@ -12,6 +12,7 @@ from bleepstore.core.store import Store
 from bleepstore.domain.config.origins import Conditions, writes_of
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import Bucket
+from bleepstore.origins.probes import Probes
 from bleepstore.origins.rounds import OriginRound
 from bleepstore.origins.sources.base import OriginUnavailable, Source
 from bleepstore.origins.sources.writing import OWN_FOLDER, Unwritable, Writer
@@ -57,7 +58,7 @@ def before_scan(round_: OriginRound, source: Source, request: Request) -> bool:
     return not why_away
 
 
-def after_scan(round_: OriginRound, source: Source, *, is_in_place: bool, is_shared: bool) -> None:
+def after_scan(round_: OriginRound, source: Source, probes: Probes, *, is_in_place: bool, is_shared: bool) -> None:
     """Make the origin ready for writes after a scan without doubt, or record why it is not."""
     store = round_.store
     if store.mode.refusal(CHANGES_ORIGIN) or not store.features[NodeUpgrades].know_writable_origins():
@@ -72,8 +73,9 @@ def after_scan(round_: OriginRound, source: Source, *, is_in_place: bool, is_sha
             writer.create_mark()
             round_.note_writes(is_marked=True, obstacle=known.obstacle or "The origin has not been probed yet.")
         if not is_in_place or known.obstacle or round_.status.request:
-            conditions = writer.probe()
-            require_enough(conditions, is_shared=is_shared)
+            with probes.attempt(store, round_.bucket, mark, is_requested=bool(round_.status.request)):
+                conditions = writer.probe()
+                require_enough(conditions, is_shared=is_shared)
         mounts = tuple(dict.fromkeys((*known.mounts, *writer.mounts())))
         round_.note_writes(conditions=conditions, obstacle="", mounts=mounts, kept=tuple(writer.tidy()[:EXAMPLES_MAX]))
     except (OriginUnavailable, AccessDenied, Unwritable) as error:

@@ -1,4 +1,4 @@
-"""Indexes one key again, when a request has found that its object has changed since the last scan."""
+"""Indexes one key again, when a request has found that its object has changed or appeared since the last scan."""
 
 from __future__ import annotations
 
@@ -10,9 +10,11 @@ from bleepstore.domain.config.origins import Attachment, findings_of
 from bleepstore.domain.errors import PreconditionFailed
 from bleepstore.domain.types import Bucket, ListQuery, Lookup, Version
 from bleepstore.origins import marks, status
-from bleepstore.origins.exclusions import is_export, may_be_export
+from bleepstore.origins.exclusions import is_export, may_be_export, may_be_in_repository
 from bleepstore.origins.rows import Rows, describe, has_content
 from bleepstore.origins.sources.base import Description, OriginUnavailable, Source, Unreadable
+from bleepstore.origins.sources.entry import Entry
+from bleepstore.origins.sources.spellings import MERGED
 
 WITNESSES_MAX: Final = 4  # keys to try after the missing key, and again from the start, to rule out an outage
 
@@ -27,8 +29,8 @@ def refresh(store: Store, found: Lookup, attachment: Attachment, source: Source,
     bucket, row = found.bucket, found.version
     described = describe(source, key, row)
     is_new = described is not None and not (row and has_content(row, described.entry))
-    if described and is_new and may_be_export(source, described.entry) and is_export(source, described.entry):
-        described = Description(described.entry._replace(obstacle="it is a BleepStore export"))
+    if described and is_new and (obstacle := _obstacle(source, described.entry, has_row=row is not None)):
+        described = Description(described.entry._replace(obstacle=obstacle))
     rows = Rows(store, bucket, attachment)
     with suppress(PreconditionFailed):
         if described and not described.entry.obstacle:
@@ -40,6 +42,15 @@ def refresh(store: Store, found: Lookup, attachment: Attachment, source: Source,
                 _require_mounted(store, bucket, source, row)
             store.metadata.remove(*rows.removal(row))
     return described
+
+
+def _obstacle(source: Source, entry: Entry, *, has_row: bool) -> str:
+    """Return why a scan would not index an object under this key, or ""."""
+    if source.is_alias(entry):
+        return MERGED
+    if not (has_row or source.settings.include_backups) and may_be_in_repository(source, entry.key):
+        return "it may belong to a BleepStore backup"
+    return "it is a BleepStore export" if may_be_export(source, entry) and is_export(source, entry) else ""
 
 
 def _require_mounted(store: Store, bucket: Bucket, source: Source, row: Version) -> None:

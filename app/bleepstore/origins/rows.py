@@ -9,11 +9,12 @@ from bleepstore.core.feed.describe import op_id, removal_op_id
 from bleepstore.core.integrity.expected import is_md5_etag
 from bleepstore.core.store import Store
 from bleepstore.domain.config.names import FIRST_SCAN, ORIGIN, ORIGIN_WRITES
-from bleepstore.domain.config.origins import Attachment, State, new_reference, origin_and_token
+from bleepstore.domain.config.origins import Attachment, State, crc_in, new_reference, origin_and_token
 from bleepstore.domain.errors import S3Error
 from bleepstore.domain.names import check_key
 from bleepstore.domain.types import NULL_VERSION, Bucket, Content, Guard, NewVersion, Removal, Tags, Version
-from bleepstore.origins.sources.base import Description, Source
+from bleepstore.origins import checksums
+from bleepstore.origins.sources.base import Description, ObjectChanged, Source, Unreadable
 from bleepstore.origins.sources.entry import Entry
 
 # A time further ahead is replaced by the current time, or the key's next versions would inherit it.
@@ -40,8 +41,8 @@ def describe(source: Source, key: str, row: Version | None) -> Description | Non
     return source.describe(key)
 
 
-def content_of(origin: str, entry: Entry) -> Content:
-    return Content(new_reference(origin, entry.token)) if entry.size_bytes else _EMPTY
+def content_of(origin: str, entry: Entry, crc: bytes = b"") -> Content:
+    return Content(new_reference(origin, entry.token, crc)) if entry.size_bytes else _EMPTY
 
 
 def modified_ms_of(entry: Entry, now_ms: int) -> int:
@@ -94,17 +95,25 @@ class Rows:
         return is_copy(row) and has_content(row, entry) and is_proven
 
     def publication(self, found: Description, row: Version | None, source: Source) -> tuple[NewVersion, str] | None:
-        """Return the version to publish and its operation id, or None if `row` is up to date.
+        """Return the version to publish and its operation id, or None if `row` is to stay.
 
         If `row` has a copy of the same bytes, the new version keeps that copy. In a bucket that clients have written
-        to, it keeps what only the row holds, for as long as the token is the same.
+        to, it keeps what only the row holds, for as long as the bytes are the same. To find that out, it may read the
+        object.
         """
         bucket = self._bucket
         entry = found.entry
         checksum = found.checksum
         etag = (entry.etag or _derived_etag(entry)) if entry.size_bytes else _EMPTY_ETAG
         owner_id, acl = bucket.owner_id, None
-        if row and self._is_written and has_content(row, entry) and not is_copy(row):
+        is_kept = has_new_token = False
+        if row and self._is_written and not is_copy(row):
+            try:
+                has_new_token = not has_content(row, entry)
+                is_kept = not has_new_token or checksums.has_same_bytes(source, row, entry)
+            except ObjectChanged, Unreadable:
+                return None  # a later request or scan decides
+        if row and is_kept:
             found = _with_unheld(found, row, source)
             etag, checksum, owner_id, acl = row.etag, row.checksum, row.owner_id, row.acl
         described = (etag, found.attributes, found.tags)
@@ -112,6 +121,9 @@ class Rows:
             return None
         if row and self.keeps_copy(row, entry, source):
             content, checksum = row.content, row.checksum
+        elif row and is_kept and (ref := row.content.origin_ref):
+            content = content_of(self._origin, entry, crc_in(ref))
+            checksums.hand_over(self._store, row, content)
         else:
             content = content_of(self._origin, entry)
         new = NewVersion(
@@ -120,9 +132,10 @@ class Rows:
             attributes=found.attributes, tags=found.tags, checksum=checksum, guard=self._guard(row),
             modified_ms=modified_ms_of(entry, self._now_ms),
         )  # fmt: skip
+        is_only_moved = row and is_kept and has_new_token and (row.etag, row.attributes, row.tags) == described
         return new, op_id(
-            self._store, bucket, entry.key, size_bytes=entry.size_bytes, etag=etag, operation=self._operation,
-            attributes=found.attributes,
+            self._store, bucket, entry.key, size_bytes=entry.size_bytes, etag=etag, attributes=found.attributes,
+            operation=FIRST_SCAN if is_only_moved else self._operation,  # the first has no events
         )  # fmt: skip
 
     def removal(self, row: Version) -> tuple[Removal, None, str]:

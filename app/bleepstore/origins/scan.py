@@ -248,6 +248,8 @@ class Scan:
         if entry and not found and not self._is_in_place:
             self._skip(key, "it was listed, but then not found")
             return None
+        if found and not entry and self._source.is_alias(found.entry):  # it was written again under another spelling
+            found = None
         if found and entry and found.entry.token == entry.token:  # the next listing must match the row's time
             found = found._replace(entry=found.entry._replace(modified_ms=entry.modified_ms))
         if found and may_be_export(self._source, found.entry):

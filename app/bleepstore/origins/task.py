@@ -91,7 +91,8 @@ class OriginJob(DurableJob):
         if not self._scans_by_itself(attachment):
             pause_s = COUNT_EVERY_S
         if self._awaits_writes(attachment):
-            pause_s = min(pause_s, max(AWAITED_SCAN_EVERY_S, busy_s))
+            probe_s = origins_of(self.store).probes.pause_s(writes_of(self._bucket).mark)
+            pause_s = min(pause_s, max(AWAITED_SCAN_EVERY_S, busy_s, probe_s))
         if found.failures:
             retry_s = max(pause_after(found.failures, *RETRY_S), listing_s)
             return min(pause_s, retry_s)

@@ -17,7 +17,9 @@ from typing import Final, NamedTuple
 
 from bleepstore import runtime
 from bleepstore.config.paths.description import origin_location
+from bleepstore.core.integrity import coverage
 from bleepstore.core.lookup import require_writable
+from bleepstore.core.mode import Effect
 from bleepstore.core.objects import read
 from bleepstore.core.store import Store
 from bleepstore.domain import quotas
@@ -51,7 +53,7 @@ from bleepstore.domain.types import (
     Versioning,
 )
 from bleepstore.metadata.base import attempts_at
-from bleepstore.origins import marks
+from bleepstore.origins import marks, status
 from bleepstore.origins.exclusions import exclusions, is_in_repository
 from bleepstore.origins.key_locks import KeyLocks
 from bleepstore.origins.refresh import refresh
@@ -59,7 +61,6 @@ from bleepstore.origins.rows import content_of, describe, has_content, modified_
 from bleepstore.origins.sources.base import ObjectChanged, OriginUnavailable, Source, Unreadable
 from bleepstore.origins.sources.entry import Entry
 from bleepstore.origins.sources.writing import FolderInTheWay, Outgoing, Unwritable, Writer
-from bleepstore.origins.status import logging_outage
 from bleepstore.storage.base import BlobSink
 
 ATTEMPTS_MAX: Final = 16  # while other programs keep changing the key
@@ -135,17 +136,31 @@ class OriginWrites:
             writer = self._writer()
             with self.locked(key), suppress(ObjectChanged):
                 row = self._ask(key).found.version
-                if row is None or row.sequence != version.sequence:
+                if row is None or not _is_same_object(row, version):
                     return  # as if the change had come just before the object was replaced
                 if change.tags is not None:
                     writer.set_tags(key, change.tags)
                 metadata.update_version(row.bucket, key, NULL_VERSION, replace(change, is_written_through=True), op_id)
 
+    def index(self, key: str) -> bool:
+        store, bucket, source = self._store, self._bucket, self._source
+        attachment, known = attachment_of(bucket), writes_of(bucket)
+        assert attachment is not None
+        is_accepted = known.is_marked and attachment.location == origin_location(source.settings)
+        if not is_accepted or attachment.state is not State.FOLLOWING or store.mode.refusal(Effect.CHANGE):
+            return False
+        with self._logging_outage(), suppress(Unwritable, Unreadable):
+            source.writer(known.mark).check_key(key)
+            if not self._is_excluded(key) and source.describe(key):  # an ordinary miss does not wait for the lock
+                with self.locked(key):
+                    return self._ask(key).found.version is not None
+        return False
+
     def locked(self, key: str) -> AbstractContextManager[object]:
         return self._locks.locked(self._store, self._bucket, key)
 
     def _logging_outage(self) -> AbstractContextManager[object]:
-        return logging_outage(self._store, self._source.settings.name)
+        return status.logging_outage(self._store, self._source.settings.name)
 
     def _writer(self) -> Writer:
         """Raises: ServiceUnavailable unless the bucket is ready for writes; the error of the store's mode."""
@@ -162,10 +177,14 @@ class OriginWrites:
             raise ServiceUnavailable(f"The bucket {bucket.name} accepts writes after its next scan. Try again later.")
         return self._source.writer(known.mark)
 
-    def _require_not_excluded(self, key: str) -> None:
+    def _is_excluded(self, key: str) -> bool:
         settings = self._source.settings
         own_names = () if settings.include_backups else findings_of(self._bucket).own_names
-        if exclusions(settings.exclude, own_names).covering(key):
+        return bool(exclusions(settings.exclude, own_names).covering(key))
+
+    def _require_not_excluded(self, key: str) -> None:
+        settings = self._source.settings
+        if self._is_excluded(key):
             raise Unwritable("its name is excluded")
         if any(key.startswith(f"{each}/") or key == each for each in writes_of(self._bucket).mounts):
             raise Unwritable("it is on another file system")
@@ -177,6 +196,7 @@ class OriginWrites:
         assert writer is not None
         md5_hex = "" if new.completes else new.etag
         outgoing = Outgoing(new.key, new.size_bytes, partial(self._chunks, new), new.attributes, new.tags, md5_hex)
+        blocks = writer.block_checksums(outgoing)
 
         def write(token: str | None, is_conditional: bool) -> Entry:
             try:
@@ -189,8 +209,11 @@ class OriginWrites:
 
         found, entry = self._change(new.key, condition, write, is_delete=False)
         assert entry is not None
+        content = content_of(self._source.settings.name, entry, blocks.digest())
+        if content.blob and new.size_bytes > coverage.WRITTEN_ABOVE_BYTES:
+            coverage.record(self._store, content.blob, blocks, is_new=True)
         row = new._replace(
-            version_id=NULL_VERSION, content=content_of(self._source.settings.name, entry), writer=None, completes=None,
+            version_id=NULL_VERSION, content=content, writer=None, completes=None,
             modified_ms=modified_ms_of(entry, new.created_ms),
         )  # fmt: skip
         published = self._commit(
@@ -325,6 +348,13 @@ class OriginWrites:
                 raise NoSuchUpload(UploadId=upload.upload_id)
             if upload.revision != completes.revision:
                 raise ConditionalRequestConflict
+
+
+def _is_same_object(row: Version, seen: Version) -> bool:
+    """A row is published again if only its object's time has changed."""
+    return row.sequence == seen.sequence or all(
+        getattr(row, name) == getattr(seen, name) for name in ("etag", "attributes", "tags", "acl", "owner_id")
+    )
 
 
 def _holds(condition: Condition | None, row: Version | None) -> bool:

@@ -7,8 +7,10 @@ from contextlib import ExitStack
 import pytest
 
 from bleepstore.cli.admin.client import AdminError
+from tests.api.origins.conftest import behind
 from tests.api.origins.services import new_bucket, started
 from tests.support.commands import administered
+from tests.support.fault_proxy import FaultProxy
 from tests.support.origins import Attached, files_in, with_origins, write_files
 from tests.support.waiting import wait_until
 
@@ -119,6 +121,51 @@ def test_a_new_folder_under_an_old_name_is_served_only_when_accepted(serve, root
     assert names(server) == ["photos", "private"]
     private.call("POST", "discard")
     wait_until(lambda: names(server) == ["photos"], "the discard")
+
+
+@pytest.mark.ci
+def test_a_renamed_folder_waits_for_the_operator_also_when_its_bucket_is_gone(serve, root):
+    server = serve()
+    wages = created(server, "wages")
+    wages.put("2026.csv")
+    server.terminate()
+    (root / "wages").rename(root / "wages-old")
+    (root / "killed/.bleepstore/0123456789abcdef").mkdir(parents=True)
+    server.start()
+    assert names(server) == ["killed", "photos", "wages"]
+    assert "it has the mark of the bucket wages. To serve it, run" in server.log()
+    wages.call("POST", "discard")
+    wait_until(lambda: "wages" not in names(server), "the discard")
+    server.restart()
+    assert names(server) == ["killed", "photos"]
+    Attached(server, "wages-old").attach("gateway").put("2027.csv")
+
+
+def test_a_new_store_serves_the_folders_of_an_earlier_one(serve):
+    earlier = serve()
+    created(earlier, "wages").put("2026.csv")
+    earlier.terminate()
+    found(serve(), "wages").assert_serves({"2026.csv": b"x"})
+
+
+def test_a_gateway_that_is_not_writable_recognises_a_renamed_folder_by_its_files(start_server, root):
+    origin = {"backend": "directory", "path": str(root), "gateway": True, "writable": False}
+    server = start_server(environ=with_origins(nas=origin))
+    photos = found(server, "photos")
+    (root / "photos").rename(root / "renamed")
+    write_files(root, {"unrelated/a/b.jpg": b"another"})
+    server.restart()
+    photos.call("POST", "discard")
+    wait_until(lambda: "photos" not in names(server), "the discard")
+    server.restart()
+    assert names(server) == ["unrelated"]
+
+
+def test_a_gateway_at_a_service_need_not_be_writable(start_server, server, s3, bucket):
+    s3.put_object(Bucket=bucket, Key="photos/a.jpg", Body=b"theirs")
+    with FaultProxy(server.endpoint) as proxy:
+        origin = behind(proxy, server, bucket) | {"gateway": True, "writable": False}
+        found(start_server(environ=with_origins(cloud=origin)), "photos").assert_serves({"a.jpg": b"theirs"})
 
 
 def test_a_root_without_its_mark_is_away(serve, root):

@@ -714,6 +714,20 @@ def test_a_service_without_conditions_gets_its_mark(old):
     assert old.keys() == [f".bleepstore/{MARK}"]
 
 
+@on("bleepstore")
+def test_a_probe_that_may_not_delete_writes_no_second_object(old):
+    _, writer = opened(old)
+    old.proxy.add(Fault(error(403, "AccessDenied"), "DELETE", (".bleepstore/probe-" + MARK,), times=ALWAYS))
+    with pytest.raises(AccessDenied):
+        writer.probe()
+    writes = old.proxy.count("PUT")
+    with pytest.raises(AccessDenied):
+        writer.probe()
+    assert (len(old.keys()), old.proxy.count("PUT")) == (1, writes)
+    old.proxy.clear()
+    assert (writer.probe(), old.keys()) == (Conditions(True, True, True), [])
+
+
 @on("minio")
 def test_what_an_interrupted_probe_has_left_is_removed_once_it_is_old(old, monkeypatch):
     _, writer = opened(old)

@@ -49,7 +49,7 @@ from bleepstore.core.maintenance.uncopied import Uncopied
 from bleepstore.domain.annotations import Annotation
 from bleepstore.domain.config import replication, reports
 from bleepstore.domain.config.names import ORIGIN, READ_ONLY
-from bleepstore.domain.config.origins import new_reference, origin_and_token
+from bleepstore.domain.config.origins import crc_in, new_reference, origin_and_token
 from bleepstore.domain.errors import KeyTooLongError, MetadataTooLarge, NoSuchBucket, NoSuchUpload, S3Error
 from bleepstore.domain.identities import Kind
 from bleepstore.domain.names import has_version_time, new_op_id
@@ -476,7 +476,9 @@ def abandon(metadata: MetadataStore) -> bool:
 def _with_new_origin_ref(version: NewVersion) -> NewVersion:
     """The sweep may have condemned a reference to an origin, but it has not deleted any bytes there."""
     ref = version.content.origin_ref
-    return version if ref is None else version._replace(content=Content(new_reference(*origin_and_token(ref))))
+    if ref is None:
+        return version
+    return version._replace(content=Content(new_reference(*origin_and_token(ref), crc_in(ref))))
 
 
 def _end(metadata: MetadataStore, state: ImportProgress, saved: str | None) -> None:

@@ -108,15 +108,23 @@ def attachment_of(bucket: Bucket) -> Attachment | None:
     return None if text is None else _load(text)
 
 
-def new_reference(origin: str, token: str) -> BlobRef:
-    """Return "@ORIGIN:NONCE.TOKEN". The nonce keeps a reference that the sweep has condemned from recurring."""
+def new_reference(origin: str, token: str, crc: bytes = b"") -> BlobRef:
+    """Return "@ORIGIN:NONCE.TOKEN", or "@ORIGIN:NONCE~CRC.TOKEN" with the CRC-32 of an object that we have written.
+
+    The nonce keeps a reference that the sweep has condemned from recurring.
+    """
     nonce = f"{time.time_ns() // 1_000:x}{secrets.token_urlsafe(6)}"  # ascending, so a scan appends to the blob index
-    return BlobRef(f"{ORIGIN_MARK}{origin}:{nonce}.{token}")
+    return BlobRef(f"{ORIGIN_MARK}{origin}:{nonce}{'~' if crc else ''}{crc.hex()}.{token}")
 
 
 def origin_and_token(ref: BlobRef) -> tuple[str, str]:
     origin, _, rest = ref.removeprefix(ORIGIN_MARK).partition(":")
     return origin, rest.partition(".")[2]
+
+
+def crc_in(ref: BlobRef) -> bytes:
+    """Return the CRC-32 in a reference, or b""."""
+    return bytes.fromhex(ref.partition(":")[2].partition(".")[0].partition("~")[2])
 
 
 @sized_cache(DOCUMENTS_MAX_BYTES)

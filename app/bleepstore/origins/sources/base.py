@@ -67,6 +67,18 @@ class Source(ABC):
     def describe(self, key: str) -> Description | None:
         """Return an object's present state, or None if it does not exist. Raises: Unreadable."""
 
+    @abstractmethod
+    def is_alias(self, entry: Entry) -> bool:
+        """Return whether `describe` has found an object only because the origin merges its name with another spelling."""
+
+    @abstractmethod
+    def names_in(self, folder: str, limit: int) -> Sequence[str]:
+        """Return up to `limit` names of the objects and folders in a folder, which ends with "/". Raises: Unreadable."""
+
+    def is_rounded(self, token: str, new_token: str) -> bool:
+        """Return whether a token has changed only because a copy, as by tar, has cut the object's time to seconds."""
+        return False
+
     def attributes_of(self, key: str) -> Attributes | None:
         """Return an object's attributes without I/O if they follow from its name and it has no tags. Otherwise None."""
         return None

@@ -12,7 +12,7 @@ from contextlib import closing, suppress
 from copy import copy
 from functools import partial
 from importlib import import_module
-from itertools import groupby
+from itertools import chain, groupby, islice
 from os.path import commonprefix
 from typing import TYPE_CHECKING, Final, NamedTuple, NoReturn, Self
 
@@ -23,6 +23,7 @@ from bleepstore.core.objects.blobs import OpenBody
 from bleepstore.domain.types import Body
 from bleepstore.origins.sources.base import Description, ObjectChanged, OriginUnavailable, Source, Unreadable
 from bleepstore.origins.sources.entry import Entry
+from bleepstore.origins.sources.spellings import other_spellings
 from bleepstore.storage.base import CHUNK_MAX_BYTES
 from bleepstore.storage.remote.backend import SCAN_PAGES_MAX, THREAD_WAIT_MAX_S
 from bleepstore.storage.remote.download import RemoteBody
@@ -121,6 +122,26 @@ class RemoteSource(Source):
 
     def describe(self, key: str) -> Description | None:
         return self.threads.offload(lambda: self._calls.run("head", self._describe_key, key))
+
+    def is_alias(self, entry: Entry) -> bool:
+        """A service that merges names lists each object under one spelling, as R2 does."""
+        name = self.prefix + entry.key
+        if not (others := other_spellings(entry.key)):
+            return False
+        page = self.threads.offload(lambda: self._calls.run("list", self._list, name, "", PROBE_ENTRIES_MAX))
+        if any(each.key == name for each in page.entries):
+            return False
+        # A listing may also lack an object that is new, or has just been deleted.
+        for other in others:
+            with suppress(Unreadable):
+                if (found := self.describe(other)) and found.entry.token == entry.token:
+                    return True
+        return False
+
+    def names_in(self, folder: str, limit: int) -> Sequence[str]:
+        with closing(self.listing(folder, delimiter="/")) as pages:
+            entries = islice(chain.from_iterable(pages), limit)
+            return [each.key.removeprefix(folder).removesuffix("/") for each in entries]
 
     def sizes_of(self, keys: Sequence[str]) -> Mapping[str, int]:
         sizes: dict[str, int] = {}

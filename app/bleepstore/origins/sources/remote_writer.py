@@ -64,7 +64,6 @@ class RemoteWriter[S: remote.RemoteSource](Writer):
     _bad_names: Sequence[tuple[re.Pattern[str], str]] = ()  # with the reason for each
 
     def __init__(self, source: S, mark: str) -> None:
-        assert source.settings.writable, "I19"
         super().__init__(mark)
         self._source = source
         self._calls = remote.OriginCalls(source.settings.name, source.trouble, "written")
@@ -118,7 +117,11 @@ class RemoteWriter[S: remote.RemoteSource](Writer):
             self.put(mark, None, is_conditional=False)
 
     def probe(self) -> Conditions:
-        key = _PROBE + secrets.token_hex(16)
+        key = _PROBE + self.mark  # so that a service which refuses deletions keeps only one such object
+        if (left := self._find(key)) and not _outcome(
+            partial(self._delete, self._source.prefix + key, self._version(key, left.token))
+        ):
+            self._remove(key)
         try:
             found = self._try_conditions(key)
         except S3Error:
@@ -185,6 +188,7 @@ class RemoteWriter[S: remote.RemoteSource](Writer):
 
     def _run[T](self, request: Callable[[], T], *, is_final: bool) -> T:
         """Call `request` with retries. It `is_final` if it may change what readers see."""
+        assert self._source.settings.writable, "I19"
 
         def attempt() -> T:
             try:

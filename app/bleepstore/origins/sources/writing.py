@@ -5,8 +5,10 @@ from __future__ import annotations
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Sequence
+from contextlib import closing
 from typing import Final, NamedTuple
 
+from bleepstore.domain.blocks import BlockHasher
 from bleepstore.domain.config.origins import Conditions
 from bleepstore.domain.errors import InvalidRequest
 from bleepstore.domain.types import Attributes, Tags
@@ -67,6 +69,14 @@ class Writer(ABC):
         """Return where the body for the next `put` can go directly. `put` then does not read its chunks."""
         return None
 
+    def block_checksums(self, new: Outgoing) -> BlockHasher:
+        """Return the checksums of the object for the next `put`."""
+        blocks = BlockHasher()
+        with closing(new.chunks(0, new.size_bytes)) as chunks:
+            for chunk in chunks:
+                blocks.update(chunk)
+        return blocks
+
     def close(self) -> None:
         """Drop a body that no `put` has put in place."""
         return
@@ -100,7 +110,7 @@ class Writer(ABC):
 
     @abstractmethod
     def probe(self) -> Conditions:
-        """Try each condition below OWN_FOLDER, and leave nothing behind. The mark exists."""
+        """Try each condition below OWN_FOLDER, and leave nothing behind. The mark exists, and no other probe runs."""
 
     def tidy(self) -> Sequence[str]:
         """Remove what interrupted writes have left. Return the paths of the files that may be somebody's only copy."""

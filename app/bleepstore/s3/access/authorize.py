@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from bleepstore.auth.authz import resource as access
 from bleepstore.auth.authz.requirements import OWNER_ONLY
 from bleepstore.core import lookup
-from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.config.names import ORIGIN_WRITES, READ_ONLY
 from bleepstore.domain.errors import (
     AccessDenied,
     InvalidArgument,
@@ -104,7 +104,7 @@ def authorise(request: S3Request) -> None:
     rule, found, principal = request.rule, request.looked_up, request.principal
     if rule.authorises_itself:
         return
-    bucket, version = (None, None) if found is None else (found.bucket, found.version)
+    bucket, version = (None, None) if found is None else (found.bucket, found.version or _late_version(request, found))
     expected = request.headers.get("x-amz-expected-bucket-owner")
     if expected is not None and bucket is not None and not is_owner(expected, bucket):
         raise messages.unexplained(request, "x-amz-expected-bucket-owner names another account than the bucket's owner")
@@ -133,6 +133,31 @@ def authorise(request: S3Request) -> None:
         is_allowed = _is_left_to_view(request, action, bucket)
     if not is_allowed:
         raise _denial(request, action, bucket)
+
+
+def _late_version(request: S3Request, found: Lookup) -> Version | None:
+    """Apply `after_miss` to the request's own object."""
+    rule, key = request.rule, request.target.key
+    if key is None or rule.needs not in _NEEDS_VERSION:
+        return None
+    request.looked_up = after_miss(request, rule.action_for(request.query), found, key, request.version_id)
+    return request.looked_up.version
+
+
+def after_miss(request: S3Request, action: str, found: Lookup, key: str, version_id: str | None) -> Lookup:
+    """Return a lookup, for which a writable origin has been asked if it had no version. Raises: ServiceUnavailable.
+
+    A caller who would be denied either way causes no request to the origin.
+    """
+    bucket, principal = found.bucket, request.principal
+    if found.version is not None or ORIGIN_WRITES not in bucket.documents:
+        return found
+    if request.enforces_access and not (
+        access.might_permit(principal, action, bucket)
+        or access.may_list(principal, bucket, key, PolicyContext(request))
+    ):
+        return found
+    return lookup.ask_origin(request.store, found, key, version_id)
 
 
 def is_owner(expected: str, bucket: Bucket) -> bool:

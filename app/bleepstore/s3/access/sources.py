@@ -11,6 +11,7 @@ from bleepstore.domain.types import Bucket, Lookup, Version
 from bleepstore.s3.access import messages
 from bleepstore.s3.access.authorize import (
     PolicyContext,
+    after_miss,
     is_owner,
     reauthorise,
     require_indexed_for_reader,
@@ -37,7 +38,7 @@ def disambiguate_source(request: S3Request) -> None:
     for reading in (with_plus, with_space):
         request.headers = reading  # the source's policy can test s3:x-amz-copy-source too
         bucket, key, version_id = copy_source.read(reading)
-        found = lookup.version(request.store, bucket, key, version_id)
+        found = _look_up(request, bucket, key, version_id, with_bytes=False)
         if found.version is not None and not found.version.is_delete_marker:
             existing.append(reading)
         with suppress(AccessDenied, InvalidRequest, NoSuchKey, NoSuchVersion):
@@ -56,7 +57,7 @@ def look_up_source(request: S3Request, bucket: str, key: str, version_id: str | 
 
     Raises: NoSuchBucket, NoSuchKey, NoSuchVersion, AccessDenied, InvalidRequest (the version id names a delete marker).
     """
-    found = lookup.version(request.store, bucket, key, version_id, with_bytes=True)
+    found = _look_up(request, bucket, key, version_id, with_bytes=True)
     if not (version := require_source(request, found, key, version_id)).size_bytes:
         lookup.require_fresh(request.store, found.bucket, version)  # the copy of any other object reads its bytes
     return found
@@ -100,6 +101,11 @@ def require_tags_of_source(request: S3Request, bucket: Bucket, source: Version) 
         if not _may_read(request, "s3:GetObjectTagging", bucket, source, version_id):
             raise source_denied(request, "s3:GetObjectTagging", Lookup(bucket, source), source.key, version_id)
     reauthorise(request)
+
+
+def _look_up(request: S3Request, bucket: str, key: str, version_id: str | None, *, with_bytes: bool) -> Lookup:
+    found = lookup.version(request.store, bucket, key, version_id, with_bytes=with_bytes)
+    return after_miss(request, "s3:GetObject" if version_id is None else "s3:GetObjectVersion", found, key, version_id)
 
 
 def _may_read(request: S3Request, action: str, bucket: Bucket, source: Version, version_id: str | None) -> bool:

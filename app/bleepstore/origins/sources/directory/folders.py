@@ -11,6 +11,7 @@ from typing import Final
 
 from bleepstore.origins.sources.directory.root import Root
 from bleepstore.origins.sources.directory.walk import DEPTH_MAX
+from bleepstore.origins.sources.spellings import MERGED, other_spellings
 from bleepstore.origins.sources.writing import Unwritable
 from bleepstore.util import syscalls
 
@@ -42,6 +43,8 @@ def descend(root: Root, top_fd: int, names: Sequence[bytes], *, creates: bool) -
                     raise Unwritable("it is on another file system")
                 path, identity = (root.path, b"/".join(names[:depth])), (device, status.st_ino)
                 if creates and _synced.get(path) != identity:
+                    if is_alias(parent_fd, name):
+                        raise Unwritable(MERGED)
                     syscalls.fsync(parent_fd)  # whoever has made the folder may not have done so yet
                     if len(_synced) >= SYNCED_MAX:
                         _synced.clear()
@@ -82,6 +85,20 @@ def remove_if_empty(root: Root, parent_fd: int, name: bytes) -> bool:
 def exists(folder_fd: int, name: bytes) -> bool:
     with suppress(FileNotFoundError):
         return bool(os.lstat(name, dir_fd=folder_fd))
+    return False
+
+
+def is_alias(folder_fd: int, name: bytes) -> bool:
+    """Return whether a name leads to an entry that is spelled otherwise. One folder may merge names, and the next not."""
+    status = os.lstat(name, dir_fd=folder_fd)
+    for other in other_spellings(name.decode()):
+        try:
+            is_merged = os.path.samestat(status, os.lstat(other.encode(), dir_fd=folder_fd))
+        except OSError:
+            continue
+        if is_merged:
+            with closed(os.open(".", os.O_RDONLY, dir_fd=folder_fd)) as fd, os.scandir(fd) as children:
+                return all(os.fsencode(each.name) != name for each in children)
     return False
 
 

@@ -21,10 +21,11 @@ from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import Attributes
 from bleepstore.origins.exclusions import exclusions
 from bleepstore.origins.sources.base import Description, ObjectChanged, OriginUnavailable, Source, Unreadable
+from bleepstore.origins.sources.directory import folders
 from bleepstore.origins.sources.directory.content_types import attributes_for, is_media
 from bleepstore.origins.sources.directory.reader import AT_ONCE_BYTES, FileReader, read_short
 from bleepstore.origins.sources.directory.root import ABSENT, Root
-from bleepstore.origins.sources.directory.walk import FORBIDDEN, entry_of, walk
+from bleepstore.origins.sources.directory.walk import FORBIDDEN, entry_of, in_seconds, walk
 from bleepstore.origins.sources.directory.writer import DirectoryWriter
 from bleepstore.origins.sources.entry import Entry
 from bleepstore.runtime.back_off import retry
@@ -67,6 +68,25 @@ class DirectorySource(Source):
     def describe(self, key: str) -> Description | None:
         entry = self._in_thread(key, self._entry)
         return None if entry is None else Description(entry, attributes_for(key))
+
+    def is_alias(self, entry: Entry) -> bool:
+        def look(key: str) -> bool:
+            with self._root.parent_of(key) as (folder_fd, name):
+                if folders.is_alias(folder_fd, name):
+                    return True
+            return "/" in key and look(key.rpartition("/")[0])
+
+        return bool(self._in_thread(entry.key.removesuffix("/"), look))
+
+    def names_in(self, folder: str, limit: int) -> Sequence[str]:
+        def names(key: str) -> list[str]:
+            with self._root.parent_of(key) as (fd, _), os.scandir(fd) as children:
+                return [each.name for each in islice(children, limit)]
+
+        return self._in_thread(f"{folder}*", names) or ()
+
+    def is_rounded(self, token: str, new_token: str) -> bool:
+        return in_seconds(token) == new_token
 
     def attributes_of(self, key: str) -> Attributes:
         return attributes_for(key)

@@ -30,10 +30,13 @@ def size_in(token: str) -> int:
 
 def has_token(status: os.stat_result, token: str) -> bool:
     """Return whether a file matches a token, even if its mtime was truncated to seconds, as by tar or scp."""
-    if token_of(status) == token:
-        return True
-    found = re.fullmatch(f"{status.st_size:x}-([0-9a-f]+)", token)
-    return found is not None and int(found[1], 16) // 10**9 * 10**9 == status.st_mtime_ns
+    return (own := token_of(status)) == token or own == in_seconds(token)
+
+
+def in_seconds(token: str) -> str:
+    """Return a token with its time truncated to seconds."""
+    found = re.fullmatch("([0-9a-f]+)-([0-9a-f]+)", token)
+    return f"{found[1]}-{int(found[2], 16) // 10**9 * 10**9:x}" if found else token
 
 
 def entry_of(key: str, status: os.stat_result) -> Entry:

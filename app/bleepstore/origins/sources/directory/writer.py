@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from bleepstore import runtime
+from bleepstore.domain.blocks import BlockHasher
 from bleepstore.domain.config.origins import Conditions
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.types import BlobRef
@@ -60,6 +61,7 @@ class DirectoryWriter(Writer):
         self._root = root
         self._threads = threads
         self._draft: Draft | None = None
+        self._blocks = BlockHasher()  # of what a sink has written to the draft
 
     def check_key(self, key: str) -> None:
         names = names_in(key.removesuffix("/"))
@@ -71,7 +73,12 @@ class DirectoryWriter(Writer):
             raise Unwritable(f"it is more than {DEPTH_MAX} folders deep")
 
     def sink(self, key: str) -> BlobSink:
-        return _Sink(self._threads, partial(self._begin, key))
+        self._blocks = BlockHasher()
+        return _Sink(self._threads, partial(self._begin, key), self._blocks)
+
+    def block_checksums(self, new: Outgoing) -> BlockHasher:
+        self._fill_if_large(new)
+        return super().block_checksums(new) if self._draft is None else self._blocks
 
     def put(self, new: Outgoing, token: str | None, *, is_conditional: bool) -> Entry:
         if new.key.endswith("/"):
@@ -79,12 +86,10 @@ class DirectoryWriter(Writer):
                 raise Unwritable("a key that ends with a slash is a folder, which cannot have bytes")
             return self._run(self._make_folder, new.key)
         data = b""
+        self._fill_if_large(new)
         if self._draft is None:
             with closing(new.chunks(0, new.size_bytes)) as chunks:
-                if new.size_bytes <= AT_ONCE_MAX_BYTES:
-                    data = b"".join(chunks)
-                else:
-                    self._fill(new, chunks)
+                data = b"".join(chunks)
         has_folder = folders.may_be_synced(self._root, names_in(new.key)[:-1])
         is_quick = new.size_bytes <= AT_ONCE_MAX_BYTES and has_folder and _is_small(token)
         return self._make(self._put(new.key, data, token, is_conditional), is_quick=is_quick)
@@ -244,11 +249,14 @@ class DirectoryWriter(Writer):
                 self._draft = Draft(folder_fd, mark_fd)
             return os.dup(self._draft.fd)
 
-    def _fill(self, new: Outgoing, chunks: Iterator[bytes]) -> None:
+    def _fill_if_large(self, new: Outgoing) -> None:
+        if self._draft is not None or new.size_bytes <= AT_ONCE_MAX_BYTES:
+            return
         file = self._run(self.sink(new.key).create, new.size_bytes)
         try:
-            for chunk in chunks:
-                self._run(file.write, chunk)
+            with closing(new.chunks(0, new.size_bytes)) as chunks:
+                for chunk in chunks:
+                    self._run(file.write, chunk)
             self._run(file.commit)
         except BaseException:
             self._run(file.discard)
@@ -325,17 +333,18 @@ class DirectoryWriter(Writer):
 class _Sink:
     """Receives a body straight into a draft. It is also the `Directory` of its `LocalWriter`."""
 
-    has_checksums = writes_directly = True  # the row's checksum covers the file, so it needs no block checksums
+    has_checksums = writes_directly = True  # it computes them itself, because it has no reference to record them under
     needs_scrub = heals = False
     buffers = _BUFFERS
 
-    def __init__(self, threads: runtime.Threads, begin: Callable[[], int]) -> None:
+    def __init__(self, threads: runtime.Threads, begin: Callable[[], int], blocks: BlockHasher) -> None:
         self.threads = threads
         self._begin = begin
+        self.blocks = blocks
 
     def create(self, size_hint: int | None = None) -> BlobWriter:
         with as_s3_errors():
-            return LocalWriter(self, BlobRef(""), "", self._begin(), size_hint or 0)
+            return _HashingWriter(self, self._begin(), size_hint or 0)
 
     def writer_bytes(self) -> int:
         return 0
@@ -345,6 +354,16 @@ class _Sink:
 
     def move_in(self, temporary: str, ref: BlobRef) -> None:
         """The draft stays where it is until the key is locked."""
+
+
+class _HashingWriter(LocalWriter):
+    def __init__(self, sink: _Sink, fd: int, size_hint: int) -> None:
+        super().__init__(sink, BlobRef(""), "", fd, size_hint)
+        self._blocks = sink.blocks
+
+    def wrote(self, count: int) -> None:
+        self._blocks.update(self.room()[:count])
+        super().wrote(count)
 
 
 def _is_small(token: str | None) -> bool:

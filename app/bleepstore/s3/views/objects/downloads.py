@@ -26,6 +26,7 @@ from bleepstore.domain.types import ListQuery, Lookup
 from bleepstore.runtime import paced
 from bleepstore.runtime.transfer_memory import BUDGET
 from bleepstore.s3 import object_log
+from bleepstore.s3.access.authorize import after_miss
 from bleepstore.s3.access.kms import DECRYPT, require_kms
 from bleepstore.s3.access.sources import require_source
 from bleepstore.s3.parsing.body import read_all, require_client
@@ -95,6 +96,7 @@ class _Finder:
             lookup.current_versions(request.store, request.bucket.name, keys, with_bytes=with_bytes)
         ):
             try:
+                found = after_miss(request, "s3:GetObject", found, key, None)
                 if found.version is not None and not found.version.size_bytes:
                     found = _refreshed(request, key, found)
                 yield _require(request, key, found)
