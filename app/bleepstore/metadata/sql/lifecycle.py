@@ -71,8 +71,9 @@ REMIND_OF_CHANGE: Final = Step(f"{_NOW} WHERE {_HAS_RULES} ON CONFLICT DO NOTHIN
 # has become current, or the current row is a delete marker, which may now be the key's only row.
 REMIND_OF_REMOVAL: Final = Step(
     f"""
-    {_NOW} WHERE :version_id IS NOT NULL AND {_HAS_RULES} AND (plan.promoted IS NOT NULL OR EXISTS (
-        SELECT 1 FROM versions WHERE bucket_id = plan.bucket_id AND key = :key AND {HIDDEN} AND is_current))
+    {_NOW} WHERE :version_id IS NOT NULL AND {_HAS_RULES} AND (plan.promoted IS NOT NULL OR (
+        SELECT is_current FROM versions WHERE bucket_id = plan.bucket_id AND key = :key AND {HIDDEN}
+        ORDER BY sequence DESC LIMIT 1))
     ON CONFLICT DO NOTHING
     """,  # noqa: S608 - constants
     "doomed",

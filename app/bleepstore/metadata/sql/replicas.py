@@ -34,16 +34,18 @@ def _rank(modified_ms: str, version_id: str) -> str:
 
 def _oldest_newer(top: str) -> str:
     """Return an SQL expression for `plan.target`. The row `top` is the newest of those that stay."""
-    below = f"""
-    SELECT sequence, modified_ms, version_id FROM versions WHERE bucket_id = bucket.id AND key = :key AND {HIDDEN}
-        AND sequence < {top}.sequence AND version_id <> :version_id ORDER BY sequence DESC LIMIT {NEWER_MAX - 1}
-    """  # noqa: S608 - called with constants
+
+    def below_top(above: str) -> str:
+        return f"""
+        SELECT sequence, modified_ms, version_id FROM versions WHERE bucket_id = bucket.id AND key = :key AND {HIDDEN}
+            AND sequence < {top}.sequence AND sequence > {above} AND version_id <> :version_id
+        ORDER BY sequence DESC LIMIT {NEWER_MAX - 1}
+        """  # noqa: S608 - called with constants
+
+    first_older = f"SELECT sequence FROM ({below_top('0')}) AS other WHERE NOT ({_is_newer('other')}) LIMIT 1"  # noqa: S608
     return f"""
     CASE WHEN {_is_newer(top)} THEN COALESCE(
-        (SELECT min(sequence) FROM (
-            SELECT sequence, min({_is_newer("other")}) OVER (ORDER BY sequence DESC) AS are_all_newer
-            FROM ({below}) AS other) WHERE are_all_newer),
-        {top}.sequence) END
+        (SELECT min(sequence) FROM ({below_top(f"COALESCE(({first_older}), 0)")})), {top}.sequence) END
     """  # noqa: S608 - called with constants
 
 
