@@ -23,7 +23,6 @@ from bleepstore.core.maintenance.lost_and_found import AdoptionReport, adopt_orp
 from bleepstore.core.mode import Effect
 from bleepstore.core.store import Store
 from bleepstore.domain.errors import S3Error
-from bleepstore.metadata.sqlite.damaged_log import require_intact
 from bleepstore.metadata.sqlite.rewrite_checksums import renew_checksums_on_request
 from bleepstore.observe.metrics.store_collector import databases_of
 from bleepstore.observe.terminal import print_json, printable
@@ -125,9 +124,7 @@ def _renew_checksums(config: Config) -> bool:
         )
     try:
         with DataLock(config.data_dir).exclusive(wait_ms=0):
-            if config.metadata.sqlite.synchronous == "full":
-                require_intact(path)
-            renew_checksums_on_request(path)
+            renew_checksums_on_request(path, is_synced=config.metadata.sqlite.synchronous == "full")
     except (DataLocked, S3Error, apsw.Error) as error:
         print_error(error)
         return False

@@ -29,6 +29,7 @@ import apsw
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import Health
 from bleepstore.metadata.sqlite.checkpoint_thread import CheckpointThread
+from bleepstore.metadata.sqlite.log_guard import LogGuard
 from bleepstore.metadata.sqlite.space import Bounds
 from bleepstore.util.sqlite_files import file_size
 
@@ -55,6 +56,7 @@ class WalKeeper:
         self,
         path: str,
         bounds: Bounds,
+        guard: LogGuard,
         interrupt: Callable[[float], int],
         clock_s: Callable[[], float] = time.monotonic,
         background: CheckpointThread | None = None,
@@ -62,6 +64,7 @@ class WalKeeper:
     ) -> None:
         self._wal = f"{path}-wal"
         self._bounds = bounds
+        self.guard = guard
         self._interrupt = interrupt
         self._clock_s = clock_s
         self._background = background
@@ -182,6 +185,7 @@ class WalKeeper:
 
     def _on_commit(self, connection: apsw.Connection, database: str, pages: int) -> int:
         self._used_bytes = pages * self._frame_bytes
+        self.guard.count_commit()
         return apsw.SQLITE_OK
 
     def _may_restart(self) -> bool:
@@ -199,6 +203,7 @@ class WalKeeper:
             connection.set_busy_timeout(0)
 
     def _copy(self, connection: apsw.Connection, mode: int) -> None:
+        self.guard.before_checkpoint(connection)
         frames, copied = connection.wal_checkpoint(mode=mode)
         if 0 <= frames == copied and self._record_content is not None:
             self._record_content(connection)

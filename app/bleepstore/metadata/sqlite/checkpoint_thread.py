@@ -17,6 +17,7 @@ from typing import Final
 import apsw
 
 from bleepstore import runtime
+from bleepstore.metadata.sqlite.log_guard import LogGuard
 from bleepstore.runtime.back_off import retry
 
 PASSES: Final = 2  # the second pass copies the frames written during the first, much longer pass
@@ -30,8 +31,9 @@ class CheckpointThread:
     The callback `connect` opens a write connection, which is kept open for later checkpoints.
     """
 
-    def __init__(self, connect: Callable[[], apsw.Connection]) -> None:
+    def __init__(self, connect: Callable[[], apsw.Connection], guard: LogGuard) -> None:
         self._connect = connect
+        self._guard = guard
         self._connection: apsw.Connection | None = None
         self._outcomes: _queue.SimpleQueue[BaseException | None] = _queue.SimpleQueue()
         self.is_begun = False  # a checkpoint was started and has not been waited for yet
@@ -84,7 +86,7 @@ class CheckpointThread:
             if self._connection is None:
                 self._connection = self._connect()
             for _ in range(PASSES):
-                _checkpoint(self._connection)
+                _checkpoint(self._connection, self._guard)
         except apsw.BusyError as error:
             return error
         except BaseException as error:
@@ -99,11 +101,12 @@ class CheckpointThread:
             connection.close(force=True)
 
 
-def _checkpoint(connection: apsw.Connection) -> None:
+def _checkpoint(connection: apsw.Connection, guard: LogGuard) -> None:
     """Run a PASSIVE checkpoint. Raises: BusyError if another process is running a checkpoint.
 
     SQLite also reports that it is busy while a commit updates the WAL header. That update takes only a moment, so this
     function retries before it raises the error.
     """
     pauses_s = [BUSY_NAP_S] * BUSY_NAPS
+    retry(lambda: guard.before_checkpoint(connection), apsw.BusyError, pauses_s)
     retry(lambda: connection.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE), apsw.BusyError, pauses_s)

@@ -1,8 +1,8 @@
 """Page checksums for the database file, so that a flipped bit causes an error instead of a wrong result.
 
 SQLite itself keeps no checksums in the database file. Its cksumvfs extension stores one in the last eight bytes of each
-page, and verifies it whenever the page is read from the file or the WAL. The extension ships with apsw's wheels. If it
-is available, new database files get checksums.
+page, and verifies it whenever the page is read from the file. Pages in the write-ahead log have none yet (log_guard.py).
+The extension ships with apsw's wheels. If it is available, new database files get checksums.
 
 The engine refuses to open a file with checksums unless the extension is loaded. Pages written without the extension
 would have wrong checksums, and would later appear damaged. Source: "The Checksum VFS Shim", sqlite.org.

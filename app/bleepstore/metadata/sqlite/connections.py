@@ -1,15 +1,14 @@
 """Connections to the database file, and a pool of read connections.
 
-Only SQLite may open the database file and its -wal and -shm files. If other code opened and closed one of them, POSIX
-would release all locks that this process holds on that file, including SQLite's. File sizes therefore come from
-os.stat.
+Only SQLite may open the database file and its -shm file. If other code opened and closed one of them, POSIX would
+release all locks that this process holds on that file, including SQLite's. File sizes therefore come from os.stat.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from itertools import repeat
 from typing import Final
 
@@ -172,6 +171,12 @@ class Readers:
                 count += 1
         return count
 
-    def close(self) -> None:
+    def close(self, before_checkpoint: Callable[[apsw.Connection], object] = id) -> None:
+        """Close the connections. If `before_checkpoint` raises an error, the last one leaves the log as it is."""
         while self._idle:
-            self._idle.pop().close()
+            with closing(self._idle.pop()) as connection:
+                try:
+                    if not self._idle:
+                        before_checkpoint(connection)
+                except apsw.Error, OSError:
+                    connection.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)

@@ -22,7 +22,7 @@ from bleepstore.util import safety_copies, spare_space
 UNUSABLE = (apsw.NotADBError, apsw.CorruptError, apsw.IOError, apsw.CantOpenError, apsw.ReadOnlyError)
 
 
-def create_or_migrate(path: str, ballast: str, prepare: Prepare | None = None, *, checks_log: bool = False) -> None:
+def create_or_migrate(path: str, ballast: str, prepare: Prepare | None = None, *, is_synced: bool = False) -> None:
     """Create or migrate the database. Raises: SchemaMismatch, ServiceUnavailable.
 
     `ballast` is the path of the ballast file, which reserves disk space for emergencies. If the disk is full, that file
@@ -31,12 +31,12 @@ def create_or_migrate(path: str, ballast: str, prepare: Prepare | None = None, *
     spare_space.release(path, ballast)
     try:
         try:
-            migrate(path, prepare=prepare, checks_log=checks_log)
+            migrate(path, prepare=prepare, is_synced=is_synced)
         except apsw.Error as error:
             if not (spare_space.is_lacking(error) and os.path.exists(ballast)):
                 raise
             os.unlink(ballast)
-            migrate(path, prepare=prepare, checks_log=checks_log)
+            migrate(path, prepare=prepare, is_synced=is_synced)
     except apsw.FullError as error:
         raise ServiceUnavailable(
             f"{path}: the disk is full, so the database cannot be created or converted. Nothing was changed. "

@@ -13,19 +13,20 @@ import apsw
 
 from bleepstore.metadata.sqlite import wal_check
 from bleepstore.metadata.sqlite.connections import OTHER_CACHE_KIB, open_reader
+from bleepstore.metadata.sqlite.first_open import require_sound_log
 from bleepstore.metadata.sqlite.state import StateFile
 
 
-def settle(path: str, max_s: float) -> None:
+def settle(path: str, max_s: float, *, is_synced: bool) -> None:
     """Copy the write-ahead log into the database file, and then remove the log.
 
     The database must not be open anywhere else. The copy is interrupted if it takes more than `max_s` seconds. After an
     error, the log stays in place.
 
-    Raises: ForeignLog if the log belongs to another database file; SchemaMismatch; apsw.Error; OSError.
+    Raises: ServiceUnavailable if the log is damaged or belongs to another file; SchemaMismatch; apsw.Error; OSError.
     """
     with closing(StateFile(path)) as state:
-        wal_check.require_own_log(path, state)
+        require_sound_log(path, state, is_synced=is_synced)
         connection = open_reader(path, OTHER_CACHE_KIB)
         connection.execute("PRAGMA query_only = OFF")
         timer = threading.Timer(max_s, connection.interrupt)

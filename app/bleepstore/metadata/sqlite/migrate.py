@@ -16,9 +16,10 @@ import apsw
 from bleepstore.metadata.base import STORE_ID_BYTES, STORE_NOTE
 from bleepstore.metadata.sql.properties import KEEP_NOTE
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
-from bleepstore.metadata.sqlite import checksums, damaged_log, rewrite_checksums, wal_check
+from bleepstore.metadata.sqlite import checksums, rewrite_checksums, wal_check
 from bleepstore.metadata.sqlite.connections import PAGE_SIZE_BYTES, check_schema, schema_version
 from bleepstore.metadata.sqlite.failures import record_damage
+from bleepstore.metadata.sqlite.first_open import require_sound_log
 from bleepstore.metadata.sqlite.open_files import OWN_SUFFIXES, SQLITE_SUFFIXES
 from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.util import file_modes, sqlite_files
@@ -32,12 +33,12 @@ def migrate(
     migrations: Sequence[Sequence[str]] = MIGRATIONS,
     prepare: Prepare | None = None,
     *,
-    checks_log: bool = False,
+    is_synced: bool = False,
 ) -> None:
     """Create the database file if there is none, and migrate it to the newest schema.
 
     Each migration is one transaction, except that a new database gets them all in one. `prepare` runs after them, and
-    may create or drop further tables. Set `checks_log` if every commit was synced (damaged_log.py).
+    may create or drop further tables. Set `is_synced` if every commit was synced (first_open.py).
 
     Raises: SchemaMismatch if a newer release wrote the file, ForeignLog if the write-ahead log belongs to a different
     database file, apsw.Error.
@@ -47,7 +48,7 @@ def migrate(
     for suffix in (*SQLITE_SUFFIXES, *OWN_SUFFIXES, ".ballast"):
         file_modes.restrict(path + suffix)
     with closing(StateFile(path)) as state:
-        wal_check.require_own_log(path, state)
+        require_sound_log(path, state, is_synced=is_synced)
         rewrite_checksums.renew_if_written_elsewhere(path, state)
         _request_check_if_needed(path, state)
         # SQLite gives -wal and -shm the permissions of the database file, so that file is created first. SQLite treats
@@ -56,8 +57,6 @@ def migrate(
             sqlite_files.unmark_damaged(path)
             os.close(file_modes.open_file(path, os.O_RDWR))
         try:
-            if checks_log:
-                damaged_log.require_intact(path)
             _migrate(path, migrations, state, prepare)
         except apsw.Error as error:
             record_damage(path, error)

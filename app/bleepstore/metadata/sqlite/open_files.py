@@ -20,6 +20,7 @@ from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sql import generations
 from bleepstore.metadata.sqlite import wal_check
+from bleepstore.metadata.sqlite.first_open import require_sound_log
 from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.util.sqlite_files import MISSING, FileWatch, identity_or_missing
 
@@ -64,14 +65,12 @@ class OpenFiles:
         self._watch: FileWatch  # set by `record_files`
         self._content: tuple[int, int] | None = None  # time and size of the database file when it was last checked
 
-    def enter(self) -> None:
+    def enter(self, *, is_synced: bool) -> None:
         """Register this process as a user of the database, by locking the state file.
 
-        Call it before opening the database.
+        Call it before opening the database. The first process also checks the write-ahead log (first_open.py).
 
-        The first process also checks that the write-ahead log belongs to the database file.
-
-        Raises: ForeignLog if the log belongs to another file; ServiceUnavailable.
+        Raises: ServiceUnavailable, apsw.Error.
         """
         until_s = time.monotonic() + ENTER_MAX_S
         while not self._try_lock(fcntl.LOCK_EX):
@@ -81,7 +80,7 @@ class OpenFiles:
                 raise ServiceUnavailable(f"Another process is opening {self._path} and does not finish.")
             runtime.sleep(ENTER_NAP_S)
         self.is_first = True
-        wal_check.require_own_log(self._path, self.state)
+        require_sound_log(self._path, self.state, is_synced=is_synced)
 
     def record_files(self) -> None:
         """Note the inodes of the database's files, so that `check()` can detect a replaced file.

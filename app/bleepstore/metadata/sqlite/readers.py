@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from functools import partial
 from itertools import chain, islice, repeat
 from time import perf_counter
 from typing import Any, Final
@@ -23,6 +24,7 @@ from bleepstore.metadata.sql.mutation import Params, Read
 from bleepstore.metadata.sql.rows import VERSION_COLUMNS, VERSION_WIDTH, newest_of
 from bleepstore.metadata.sqlite.cache import PointCache
 from bleepstore.metadata.sqlite.connections import OTHER_CACHE_KIB, POINT_CACHE_KIB, Readers, retry_while_busy
+from bleepstore.metadata.sqlite.log_guard import LogGuard
 from bleepstore.metadata.sqlite.short_scans import ShortScans
 from bleepstore.util.sized_cache import SizedCache
 from bleepstore.util.sqlite_files import file_size, is_marked_damaged, mark_damaged, unmark_damaged
@@ -65,25 +67,25 @@ class Reader:
     pool, the scan pool. If a point read finds the database busy, it is retried in the disk I/O pool.
     """
 
-    def __init__(self, path: str) -> None:
+    def __init__(self, path: str, cache: PointCache | None, counters: memoryview, *, is_first: bool) -> None:
+        """Open a connection in advance, because on first use that would block the event loop.
+
+        The last two arguments are for the guard of the log, which the writer shares.
+        """
         self._path = path
+        self._cache = cache
+        self._buckets: SizedCache[tuple[int, int], Bucket] = SizedCache(rows.BUCKETS_MAX_BYTES)
         self.points = Readers(path, POINT_CACHE_KIB)
         self.scans = Readers(path, OTHER_CACHE_KIB)
-        self._short_scans = ShortScans(self.points)
-        self._buckets: SizedCache[tuple[int, int], Bucket] = SizedCache(rows.BUCKETS_MAX_BYTES)
-        self._cache: PointCache | None = None
-
-    def open(self, cache: PointCache | None = None) -> None:
-        """Open a connection in advance for point reads (lookups of a few rows), and set the cache for their results.
-
-        Point reads run in the event loop's thread, so opening the connection on first use would block the loop.
-        """
         self.points.give_back(self.points.borrow())
-        self._cache = cache
+        self.guard = LogGuard(path, counters, is_first=is_first)
+        self._short_scans = ShortScans(self.points, partial(self.guard.before_read, may_wait=False))
 
     def close(self) -> None:
-        self.points.close()
+        """Call this after the writer has stopped. The last connection of all checkpoints the log when it closes."""
         self.scans.close()
+        self.points.close(self.guard.before_checkpoint)
+        self.guard.close()
 
     # -- points --------------------------------------------------------------------------------------------------
 
@@ -153,13 +155,14 @@ class Reader:
             pass
         except (apsw.Error, UnicodeDecodeError) as error:
             raise _failure(self._path, error) from error
-        # Another process is recovering the WAL. Wait for it in a thread, so that the hub is not blocked.
+        # Another process is recovering the WAL, or much of it must be verified. Neither may block the hub.
         result: R = runtime.offload(self._wait, function, args)
         return result
 
     def _point_at_once[R](self, function: Callable[..., R], args: tuple[Any, ...]) -> R:
         connection = self.points.borrow()
         try:
+            self.guard.before_read(connection, may_wait=False)
             return function(connection, *args)
         finally:
             self.points.give_back(connection)
@@ -173,6 +176,7 @@ class Reader:
         """Yield a connection for a long read, and convert SQLite's errors into S3 errors."""
         try:
             with self.scans.long() as connection:
+                retry_while_busy(partial(self.guard.before_read, connection, may_wait=True))
                 yield connection
         except (apsw.Error, UnicodeDecodeError) as error:
             raise _failure(self._path, error) from error
@@ -211,7 +215,7 @@ class Reader:
 
     def check(self, find_problems: Callable[[Read], list[str]]) -> list[str]:
         """Run a check from verify.py and return its messages. If it finds a damaged page, mark the database."""
-        found = self.scan(find_problems)
+        found = runtime.offload_scan(self._verify_log) or self.scan(find_problems)
         if found and found[0].startswith(verify.DAMAGED):
             mark_damaged(self._path, found[0])
         return found
@@ -224,6 +228,14 @@ class Reader:
             if not found:
                 unmark_damaged(self._path)
         return found
+
+    def _verify_log(self) -> list[str]:
+        with self.scans.long() as connection:
+            try:
+                retry_while_busy(partial(self.guard.before_checkpoint, connection))
+            except apsw.Error as error:
+                return [_failure(self._path, error).message]
+        return []
 
     def _read_every_page(self) -> list[str]:
         """Verify the checksums of free pages too. SQLite's check skips them, but a backup fails on them."""

@@ -21,6 +21,7 @@ import apsw
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata.sql.verify import REMEDY, is_damage
 from bleepstore.metadata.sqlite import checksums
+from bleepstore.metadata.sqlite.first_open import require_sound_log
 from bleepstore.metadata.sqlite.state import StateFile, StateRecord
 from bleepstore.metadata.sqlite.wal_check import Content, content_of, open_without_log
 from bleepstore.util import sqlite_files
@@ -39,13 +40,14 @@ def renew_if_written_elsewhere(path: str, state: StateFile) -> None:
         renew(path, state)
 
 
-def renew_checksums_on_request(path: str) -> None:
+def renew_checksums_on_request(path: str, *, is_synced: bool) -> None:
     """Recompute the database's page checksums if any of them is wrong.
 
     This implements `bleepstore fsck --renew-checksums`. An operator runs that command after another program has written
     to the file and left wrong checksums.
     """
     with closing(StateFile(path)) as state:
+        require_sound_log(path, state, is_synced=is_synced)
         if not _checksums_match(path):
             renew(path, state)
 

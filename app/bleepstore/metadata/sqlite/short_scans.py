@@ -29,8 +29,14 @@ class ShortScans:
     Each query borrows one of the connections that normally serve single-row lookups.
     """
 
-    def __init__(self, readers: Readers, clock_s: Callable[[], float] = time.monotonic) -> None:
+    def __init__(
+        self,
+        readers: Readers,
+        before_read: Callable[[apsw.Connection], object],
+        clock_s: Callable[[], float] = time.monotonic,
+    ) -> None:
         self._readers = readers
+        self._before_read = before_read
         self._clock_s = clock_s
         self._long: dict[tuple[str, object, object], float] = {}  # (statement, bucket or kind, prefix) -> time of abort
 
@@ -45,6 +51,7 @@ class ShortScans:
             return None
         connection = self._readers.borrow()
         try:
+            self._before_read(connection)
             connection.set_progress_handler(_bounds(connection), STEPS_BETWEEN_CHECKS)
             return connection.execute(sql, params).fetchall()
         except apsw.InterruptError:
@@ -52,7 +59,7 @@ class ShortScans:
                 self._long.clear()
             self._long[scan_key] = self._clock_s()
             return None
-        except apsw.BusyError:  # another process is recovering the log
+        except apsw.BusyError:  # another process is recovering the log, or much of it must be verified
             return None
         finally:
             connection.set_progress_handler(None)

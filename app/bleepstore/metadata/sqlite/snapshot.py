@@ -30,6 +30,8 @@ from bleepstore.metadata.sql.verify import REMEDY, problems
 from bleepstore.metadata.sqlite import checksums, commit_log
 from bleepstore.metadata.sqlite.connections import has_commit_log, open_reader, retry_while_busy
 from bleepstore.metadata.sqlite.failures import record_damage
+from bleepstore.metadata.sqlite.log_frames import Log
+from bleepstore.metadata.sqlite.log_guard import require_intact
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.open_files import OWN_SUFFIXES
 from bleepstore.metadata.sqlite.wal_check import open_without_log
@@ -203,6 +205,8 @@ def copy_pages(path: str, to: str, wal_limit_bytes: int, progress: Callable[[flo
         if checksums.has_checksums(source):
             _begin_with_checksums(target, int(source.execute("PRAGMA page_size").get))
         log = _Log(path, wal_limit_bytes)
+        with closing(Log.open(path)) as opened:
+            retry_while_busy(lambda: require_intact(source, opened))
         source.execute("BEGIN")
         retry_while_busy(lambda: source.execute("SELECT sequence FROM plan").fetchall())  # starts the snapshot
         with target.backup("main", source, "main") as backup:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Self
 
@@ -20,7 +20,6 @@ from bleepstore.metadata.sql.execution import Request
 from bleepstore.metadata.sql.generations import SUFFIX, GenerationCounters
 from bleepstore.metadata.sql.mutation import Params, Read, unplanned
 from bleepstore.metadata.sql.store import SqlStore
-from bleepstore.metadata.sqlite import damaged_log
 from bleepstore.metadata.sqlite.cache import PointCache
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
 from bleepstore.metadata.sqlite.checkpoint_thread import CheckpointThread
@@ -72,6 +71,7 @@ class SqliteStore(SqlStore):
         self.shared = is_safe_for_multiple_writers(apsw.sqlite_lib_version())
         self.inline_max_bytes = INLINE_MAX_BYTES
         self._synchronous = synchronous
+        self._is_synced = synchronous == "full"
         self._reserve_bytes = reserve_bytes
         self._now_ms = now_ms
         self._wait_max_s = wait_max_s
@@ -115,14 +115,14 @@ class SqliteStore(SqlStore):
 
         Raises: SchemaMismatch, ServiceUnavailable.
         """
-        create_or_migrate(self.path, ballast_of(self.path), self.prepare, checks_log=self._synchronous == "full")
+        create_or_migrate(self.path, ballast_of(self.path), self.prepare, is_synced=self._is_synced)
         end_leases(self.path)
 
     def settle(self, max_s: float) -> None:
         if os.path.exists(self.path):
             spare_space.release(self.path)
             try:
-                settle(self.path, max_s)
+                settle(self.path, max_s, is_synced=self._is_synced)
             except apsw.Error as error:
                 raise ServiceUnavailable(f"{self.path}: {error}") from error
             finally:
@@ -130,10 +130,8 @@ class SqliteStore(SqlStore):
 
     def open(self) -> None:
         spare_space.release(self.path, ballast_of(self.path))
-        files = _enter(self.path)
+        files = _enter(self.path, is_synced=self._is_synced)
         try:
-            if files.is_first and self._synchronous == "full":
-                damaged_log.require_intact(self.path)
             self._open(files)
             files.record_files()
         except BaseException as error:
@@ -144,23 +142,38 @@ class SqliteStore(SqlStore):
         self._files = files
 
     def _open(self, files: OpenFiles) -> None:
-        reader = Reader(self.path)
         space = DiskSpace(self.path, self._reserve_bytes)
-        generations = _open_generations(self.path, space)
-        write_lock = FairWriteLock(self.path)
-        cache = PointCache(generations.values, self._cache_max_bytes) if self._cache_max_bytes else None
+        with ExitStack() as undo:
+            generations = undo.enter_context(closing(_open_generations(self.path, space)))
+            write_lock = undo.enter_context(closing(FairWriteLock(self.path)))
+            cache = PointCache(generations.values, self._cache_max_bytes) if self._cache_max_bytes else None
+            reader = undo.enter_context(closing(Reader(self.path, cache, generations.values, is_first=files.is_first)))
+            writer = self._new_writer(files, space, generations, write_lock, reader)
+            writer.start()
+            undo.pop_all()
+        self._reader, self._writer, self._write_lock, self._generations = reader, writer, write_lock, generations
+
+    def _new_writer(
+        self,
+        files: OpenFiles,
+        space: DiskSpace,
+        generations: GenerationCounters,
+        write_lock: FairWriteLock,
+        reader: Reader,
+    ) -> Writer:
         connect = partial(open_writer, self.path, self._synchronous)
         # With an older SQLite, no connection may checkpoint while another one writes, not even in the same process
         # (version_check.py).
-        background = self._background = CheckpointThread(connect) if self.shared else None
+        background = self._background = CheckpointThread(connect, reader.guard) if self.shared else None
         keeper = WalKeeper(
             self.path,
             space.bounds,
+            reader.guard,
             reader.scans.interrupt,
             background=background,
             record_content=partial(record_content, files.state),
         )
-        writer = Writer(
+        return Writer(
             connect,
             write_lock,
             space,
@@ -170,17 +183,8 @@ class SqliteStore(SqlStore):
             self._wait_max_s,
             self.watch,
             files=files,
-            is_lazy=self._synchronous == "normal",
+            is_lazy=not self._is_synced,
         )
-        try:
-            reader.open(cache)
-            writer.start()
-        except BaseException:
-            reader.close()
-            generations.close()
-            write_lock.close()
-            raise
-        self._reader, self._writer, self._write_lock, self._generations = reader, writer, write_lock, generations
 
     def close(self) -> None:
         files, self._files = self._files, None
@@ -270,7 +274,7 @@ class SqliteStore(SqlStore):
 
     def progress(self) -> int:
         found = int(self._read(properties.READ_PROGRESS, {})[0][0])
-        if self._synchronous == "normal":
+        if not self._is_synced:
             self.write(properties.SYNC, {})  # callers record the counter elsewhere, so it must survive a power cut
         return found
 
@@ -310,6 +314,8 @@ class SqliteStore(SqlStore):
         """
         from bleepstore.metadata.sqlite import snapshot  # only backups need it
 
+        if self._files is None:
+            _enter(self.path, is_synced=self._is_synced).close()
         bounds = DiskSpace(self.path, self._reserve_bytes).bounds
         return snapshot.copy(self.path, path, bounds.wal_limit_bytes, progress, keeps_commit_log=keeps_commit_log)
 
@@ -319,7 +325,7 @@ class SqliteStore(SqlStore):
         snapshot.restore(self.path, pieces, edit_notes)
 
 
-def _enter(path: str) -> OpenFiles:
+def _enter(path: str, *, is_synced: bool) -> OpenFiles:
     """Lock the database's `.state` file, to show other processes that this one is using the database.
 
     Call this before opening the database. Raises: ServiceUnavailable.
@@ -329,9 +335,11 @@ def _enter(path: str) -> OpenFiles:
     except OSError as error:
         raise ServiceUnavailable(f"{path}.state cannot be opened: {error}") from error
     try:
-        files.enter()
-    except BaseException:
+        files.enter(is_synced=is_synced)
+    except BaseException as error:
         files.close()
+        if isinstance(error, UNUSABLE):
+            raise unusable(path, error) from error
         raise
     return files
 

@@ -58,6 +58,7 @@ class WriteConnection:
         until_s = time.monotonic() + wait_max_s
         while True:
             try:
+                self._keeper.guard.before_write(connection)
                 connection.execute("BEGIN IMMEDIATE")
                 break
             except apsw.BusyError:

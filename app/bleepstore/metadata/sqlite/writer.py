@@ -212,6 +212,7 @@ class Writer:
         self._are_replaced, self._last_failure = True, error.detail
         if self.connection.current is not None and self._files is not None and self._files.can_save_deleted_log():
             with suppress(apsw.Error):
+                self._keeper.guard.before_checkpoint(self.connection.current)
                 self.connection.current.wal_checkpoint(mode=apsw.SQLITE_CHECKPOINT_PASSIVE)
 
     def _perform(self, tickets: list[Ticket]) -> None:

@@ -203,6 +203,23 @@ def test_a_damaged_log_stops_servers_and_commands_instead_of_dropping_acknowledg
     assert (0 < kept < 20, kept + adopted) == (True, 20)
 
 
+@pytest.mark.ci
+@pytest.mark.parametrize("later", [0, 20])
+def test_a_clean_stop_does_not_drop_the_commits_after_a_damaged_frame(later, start_server, tmp_path):
+    server = start_server(data_dir=tmp_path / "data")
+    s3, log = server.client(), server.data_dir / "metadata.db-wal"
+    s3.create_bucket(Bucket="bucket")
+    for number in range(later + 1):
+        s3.put_object(Bucket="bucket", Key=f"k{number}", Body=b"", Metadata={"number": f"<{number}>"})
+    with open(log, "r+b", buffering=0) as file:
+        file.seek(file.read().index(b"<0>"))
+        file.write(b"<1>")
+    server.terminate()
+    assert server.start(wait=False).process.wait() != 0
+    assert "acknowledged writes would be lost" in server.log()
+    assert "write-ahead log: it is damaged" in command(server, "salvage")[0]
+
+
 def test_a_torn_last_commit_does_not_stop_the_start(start_server):
     server = start_server()
     s3, log = server.client(), server.data_dir / "metadata.db-wal"
@@ -213,6 +230,7 @@ def test_a_torn_last_commit_does_not_stop_the_start(start_server):
     with open(log, "r+b") as file:
         file.seek(-100, 2)
         file.write(b"\xa5" * 50)
+    (server.data_dir / "metadata.db-shm").unlink()  # the index does not have a commit until it is synced
     server.start().client().head_object(Bucket="bucket", Key="acknowledged")
 
 

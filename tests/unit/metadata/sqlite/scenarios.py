@@ -15,6 +15,7 @@ from bleepstore.metadata.sql.params import of_version
 from bleepstore.metadata.sqlite.checkpoint import WalKeeper
 from bleepstore.metadata.sqlite.checkpoint_thread import CheckpointThread
 from bleepstore.metadata.sqlite.connections import open_writer
+from bleepstore.metadata.sqlite.readers import Reader
 from bleepstore.metadata.sqlite.space import Bounds, DiskSpace
 from bleepstore.metadata.sqlite.store import SqliteStore
 from bleepstore.metadata.sqlite.write_lock import FairWriteLock
@@ -60,9 +61,10 @@ def running_writer(
     space = DiskSpace(path, 0)
     write_lock = FairWriteLock(path)
     connect = partial(open_writer, path, synchronous, vfs)
-    background = CheckpointThread(connect) if in_background else None
-    keeper = WalKeeper(path, bounds or space.bounds, lambda older_than_s: 0, background=background)
     generations = GenerationCounters(path)
+    reader = Reader(path, None, generations.values, is_first=False)
+    background = CheckpointThread(connect, reader.guard) if in_background else None
+    keeper = WalKeeper(path, bounds or space.bounds, reader.guard, lambda older_than_s: 0, background=background)
     writer = Writer(
         connect, write_lock, space, keeper, generations, wait_max_s=wait_max_s, is_lazy=synchronous == "normal"
     )
@@ -71,5 +73,6 @@ def running_writer(
         yield writer
     finally:
         writer.stop()
+        reader.close()
         generations.close()
         write_lock.close()

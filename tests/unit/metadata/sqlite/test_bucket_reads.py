@@ -65,6 +65,7 @@ def test_an_uncached_bucket_costs_one_extra_statement(tmp_path: Path) -> None:
 def watch(store: SqliteStore, trace: apsw.ExecTracer) -> None:
     """Trace the statements of the connection that serves point reads."""
     assert store._reader is not None
+    store.progress()  # the first read after a commit also verifies the log
     connection = store._reader.points.borrow()
     connection.exec_trace = trace
     store._reader.points.give_back(connection)

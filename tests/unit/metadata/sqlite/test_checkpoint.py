@@ -189,7 +189,7 @@ def test_a_returned_listing_page_holds_no_snapshot_open(tmp_path: Path) -> None:
 
 def test_a_wal_restart_is_attempted_at_most_once_a_second(path: str) -> None:
     now = [100.0]
-    keeper = checkpoint.WalKeeper(path, BOUNDS, lambda older_than_s: 0, lambda: now[0])
+    keeper = checkpoint.WalKeeper(path, BOUNDS, None, lambda older_than_s: 0, lambda: now[0])
     tried = []
     for _ in range(5):
         tried.append(keeper._may_restart())

@@ -76,7 +76,7 @@ def test_a_copy_without_a_state_file_is_accepted_only_with_renew_checksums(kille
         other.backup(copy)
     with pytest.raises(ServiceUnavailable, match="--renew-checksums"):
         objects_in(elsewhere)
-    renew_checksums_on_request(str(elsewhere))
+    renew_checksums_on_request(str(elsewhere), is_synced=True)
     assert objects_in(elsewhere) == 200
 
 

@@ -65,13 +65,13 @@ def page(scans: ShortScans, limit: int) -> list[str] | None:
 
 def test_a_short_listing_runs_on_the_hub_and_a_long_one_is_offloaded(readers: Readers) -> None:
     in_order = sorted(hashlib.md5(b"%d" % number).hexdigest() for number in range(KEYS))
-    assert page(ShortScans(readers), 50) == in_order[:50]
-    assert page(ShortScans(readers), 1_000) is None
+    assert page(ShortScans(readers, id), 50) == in_order[:50]
+    assert page(ShortScans(readers, id), 1_000) is None
 
 
 def test_similar_listings_are_offloaded_for_a_while_after_a_long_one(readers: Readers) -> None:
     clock = Clock()
-    scans = ShortScans(readers, clock)
+    scans = ShortScans(readers, id, clock)
     assert page(scans, 1_000) is None
     assert page(scans, 50) is None
     clock.now_s += short_scans.LONG_FOR_S
@@ -81,8 +81,8 @@ def test_similar_listings_are_offloaded_for_a_while_after_a_long_one(readers: Re
 def test_a_listing_that_reads_many_uncached_pages_is_offloaded(readers: Readers, path: str) -> None:
     """The query takes few steps, but a disk may need ten milliseconds for each page."""
     params = {"bucket_id": 1, "end": listing.AFTER_ALL_KEYS}
-    assert ShortScans(readers).rows(ROWS, params) is None
+    assert ShortScans(readers, id).rows(ROWS, params) is None
     with readers.long() as connection:
         connection.execute(ROWS, params).fetchall()
-    assert len(ShortScans(readers).rows(ROWS, params) or ()) == 100, "they are in memory now"
+    assert len(ShortScans(readers, id).rows(ROWS, params) or ()) == 100, "they are in memory now"
     assert Path(path).stat().st_size > short_scans.PAGES_MAX * 4_096

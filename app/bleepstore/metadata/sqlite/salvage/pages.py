@@ -17,7 +17,7 @@ from typing import Final
 
 from bleepstore.metadata.sqlite.checksums import RESERVED_BYTES
 from bleepstore.metadata.sqlite.connections import PAGE_SIZE_BYTES
-from bleepstore.metadata.sqlite.damaged_log import FRAME_HEADER, LOG_HEADER, checksum
+from bleepstore.metadata.sqlite.log_frames import FRAME_HEADER, LOG_HEADER, checksum
 from bleepstore.util import sqlite_files
 
 HEADER_BYTES: Final = 100  # of the file, at the start of page 1

@@ -32,7 +32,7 @@ from bleepstore.metadata.sql.properties import READ_NOTE
 from bleepstore.metadata.sql.schema import MIGRATIONS, SCHEMA_VERSION
 from bleepstore.metadata.sqlite import checksums, snapshot, wal_check
 from bleepstore.metadata.sqlite.connections import check_schema, open_writer
-from bleepstore.metadata.sqlite.damaged_log import acknowledged_frames, require_intact
+from bleepstore.metadata.sqlite.first_open import committed_frames, require_sound_log
 from bleepstore.metadata.sqlite.migrate import migrate
 from bleepstore.metadata.sqlite.rewrite_checksums import faults_of_structure
 from bleepstore.metadata.sqlite.salvage import repair
@@ -73,7 +73,7 @@ def salvage(path: str, options: Options) -> str | None:
             check_schema(path, pages.schema_version)
         if pages.is_first_page_intact:
             wal_check.require_own_log(path, state)
-        if not _is_damaged(real, pages, options.is_intact):
+        if pages.frames >= committed_frames(real) and not _is_damaged(real, pages, options.is_intact):
             sqlite_files.unmark_damaged(real)
             return None
         sqlite_files.mark_damaged(real, "`bleepstore salvage` has found damage")
@@ -112,8 +112,7 @@ def accept(path: str) -> bool:
         _finish(os.path.realpath(path), state)
         if sqlite_files.is_marked_damaged(path):
             raise ServiceUnavailable(f"{path} is damaged. Run `bleepstore salvage` without --accept first.")
-        wal_check.require_own_log(path, state)
-        require_intact(path)
+        require_sound_log(path, state, is_synced=True)
         with closing(open_writer(path, "full")) as connection:
             connection.execute("DELETE FROM notes WHERE name = ?", (properties.SALVAGE.name,))
             return bool(connection.changes())
@@ -147,7 +146,7 @@ def _is_damaged(real: str, pages: Pages, is_intact: IsIntact) -> bool:
                     "Another program, such as sqlite3, has probably written to it, and a salvage would drop intact "
                     "rows. Copy the database, and run `bleepstore fsck --renew-checksums`."
                 )
-    if pages.unreadable or not pages.schema_version or pages.frames < acknowledged_frames(real):
+    if pages.unreadable or not pages.schema_version:
         return True
     with closing(_open_read_only(real)) as old, closing(apsw.Connection(":memory:")) as empty:
         if pages.schema_version < SCHEMA_VERSION:
