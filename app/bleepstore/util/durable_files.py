@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -50,6 +51,23 @@ def replacing(path: str, temporary: str = "", mode: int | None = None) -> Iterat
             os.unlink(temporary)  # free the space, since the disk may be full
         raise
     sync_directory(os.path.dirname(path))
+
+
+@contextmanager
+def in_place_if_full(path: str, content: bytes) -> Iterator[None]:
+    """If the block cannot replace a small file because the disk is full, overwrite it, which needs no inode or block.
+
+    That is not atomic. Use it only if readers reject a torn file, and a full disk could not be emptied otherwise.
+    """
+    try:
+        yield
+    except OSError as error:
+        if error.errno not in (errno.ENOSPC, errno.EDQUOT) or not os.path.exists(path):
+            raise
+        with open(path, "r+b") as file:
+            file.write(content)
+            file.truncate()
+            syscalls.fsync(file.fileno())
 
 
 def sync(path: str) -> None:

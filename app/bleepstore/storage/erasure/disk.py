@@ -21,6 +21,7 @@ PAGE_MAX: Final = 10_000  # entries returned by one call of `fragments` or `pend
 DELETES_MAX: Final = 64  # blobs in one call of `delete_some`
 DOCUMENT_MAX_BYTES: Final = 1 << 16
 LAYOUT: Final = "layout"  # the name of the document that holds the layout
+MARKER: Final = "marker"  # and of the one that holds the ownership marker
 REFERENCE: Final = re.compile(r"[0-9a-f]{32}")
 DOCUMENT_NAME: Final = re.compile(r"[a-z]{1,32}")
 

@@ -22,10 +22,10 @@ from typing import Final
 from bleepstore import runtime
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.storage.erasure.calls import DiskCalls, successes
+from bleepstore.storage.erasure.disk import MARKER
 from bleepstore.storage.erasure.layout import Layout, Member
 
 FORMAT: Final = 1
-NAME: Final = "marker"
 
 _DOCUMENT = re.compile(rb"(\d{1,4}) (\d{1,20}) ([0-9a-f]{8})\n(.*)", re.DOTALL)
 
@@ -42,13 +42,13 @@ def write(calls: DiskCalls, layout: Layout, marker: bytes) -> None:
         # The clock is not needed for correctness. It lets this write outrank one that reached only a minority.
         sequence = max(_newest(documents.values())[0] + 1, runtime.now_ms())
         document = b"%d %d %s\n%s" % (FORMAT, sequence, _checksum(sequence, marker), marker)
-        if _is_majority(layout, successes(calls.each(documents, lambda disk: disk.write_document(NAME, document)))):
+        if _is_majority(layout, successes(calls.each(documents, lambda disk: disk.write_document(MARKER, document)))):
             return
     raise ServiceUnavailable("The ownership marker cannot be written, because too few disks are available.")
 
 
 def _documents(calls: DiskCalls, layout: Layout) -> dict[Member, bytes | None]:
-    return successes(calls.each(layout.disks, lambda disk: disk.read_document(NAME)))
+    return successes(calls.each(layout.disks, lambda disk: disk.read_document(MARKER)))
 
 
 def _newest(documents: Iterable[bytes | None]) -> tuple[int, bytes | None]:

@@ -82,7 +82,7 @@ class LocalDirectories:
             for directory in (self.root, self.tmp):
                 self._make(directory)
         # Use a separate temporary directory, because another thread may call `open` or `close` meanwhile.
-        with closing(LockedDirectory(self.tmp)) as own:
+        with durable_files.in_place_if_full(self.mark, mark), closing(LockedDirectory(self.tmp)) as own:
             durable_files.replace(self.mark, mark, os.path.join(own.path, temporary_name))
         self._had_mark = True
 

@@ -14,6 +14,8 @@ from bleepstore.util import safety_copies, syscalls
 GIB = 1 << 30
 MIB = 1 << 20
 SPACE_EVERY_S = 1.0
+INODES_RESERVE_MAX = 10_000  # 5 % of the inodes are kept free, up to this number
+INODES_PLENTY = 200_000  # more than uploads take between two queries
 _FULL = frozenset({errno.ENOSPC, errno.EDQUOT})
 _OUT_OF_RESOURCES = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM})
 DIRECT_UNSUPPORTED = frozenset({errno.EINVAL, errno.EOPNOTSUPP})
@@ -124,11 +126,13 @@ class Space:
         self._queried_at: float | None = None
         self._free_bytes = 0
         self._least_bytes = 0
+        self._free_inodes = 0  # also if the file system does not count them
+        self._least_inodes = 0
 
     def require(self, size_bytes: int) -> None:
         """Raise SlowDown if writing `size_bytes` would leave less free space than the required reserve."""
         now_s = self._monotonic()
-        if self._queried_at is None or now_s - self._queried_at >= SPACE_EVERY_S:
+        if self._queried_at is None or now_s - self._queried_at >= SPACE_EVERY_S or self._has_few_inodes:
             self._query()
             self._queried_at = now_s
         if self._database and self._free_bytes - size_bytes < self._least_bytes:
@@ -141,10 +145,21 @@ class Space:
                 f"The storage is nearly full: {self._free_bytes} bytes are free, "
                 f"{self._least_bytes} are kept in reserve."
             )
+        if 0 < self._free_inodes <= self._least_inodes:
+            raise SlowDown(
+                f"The storage is nearly full: {self._free_inodes} inodes are free, "
+                f"{self._least_inodes} are kept in reserve."
+            )
+
+    @property
+    def _has_few_inodes(self) -> bool:
+        return self._least_inodes > 0 and 0 < self._free_inodes < INODES_PLENTY
 
     def _query(self) -> None:
         status = os.statvfs(self._path)
         self._free_bytes = status.f_bavail * status.f_frsize
+        self._free_inodes = status.f_favail
+        self._least_inodes = 0 if self._reserve_bytes == 0 else min(INODES_RESERVE_MAX, status.f_files // 20)
         if self._reserve_bytes is None:
             self._least_bytes = default_reserve_bytes(status.f_blocks * status.f_frsize)
         else:

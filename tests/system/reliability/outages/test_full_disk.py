@@ -7,8 +7,11 @@ is free at all, deletes have to wait too.
 
 from __future__ import annotations
 
+import os
 import shutil
+import subprocess
 from functools import partial
+from itertools import takewhile
 from pathlib import Path
 
 import pytest
@@ -67,6 +70,45 @@ def test_a_stopped_store_opens_on_a_full_disk_again_and_again(
     server.start()
     wait_until(lambda: is_done(lambda: client.put("after", LARGE)), "the server to recover")
     assert {key: client.read(key) for key in client.held} == client.held
+
+
+@pytest.mark.parametrize("lacking", ["inodes", "bytes"])
+@pytest.mark.parametrize("backend", [pytest.param("erasure", marks=pytest.mark.ci), "local"])
+def test_deletes_make_room_on_a_full_disk_after_a_restart(
+    disk: Path, start_server: StartServer, backend: str, lacking: str
+) -> None:
+    """Uploads leave some inodes. Another program takes those too, so no new ownership marker can be created."""
+    subprocess.run(
+        ["mount", "-o", f"remount,nr_inodes={300 if lacking == 'inodes' else 9_000},size=4g", disk], check=True
+    )
+    environ = NOT_INLINE | {
+        "BLEEPSTORE_STORAGE_BACKEND": backend,
+        "BLEEPSTORE_STORAGE_GARBAGE_GRACE_S": "0",
+        **({"BLEEPSTORE_STORAGE_ERASURE_DISKS": f"{disk}/disk{{1...4}}"} if backend == "erasure" else {}),
+        **({"BLEEPSTORE_STORAGE_LOCAL_ROOT_DIR": f"{disk}/objects"} if backend == "local" else {}),
+    }
+    server = start_server(environ=environ)
+    s3 = server.client()
+    s3.create_bucket(Bucket="bucket")
+
+    def put(key: str) -> bool:
+        return is_done(lambda: s3.put_object(Bucket="bucket", Key=key, Body=bytes(LARGE)))
+
+    keys = list(takewhile(put, map(str, range(300 if lacking == "inodes" else 20))))
+    assert (10 < len(keys) < 300, os.statvfs(disk).f_favail > 0) == (True, True)
+    assert server.terminate() == 0
+    status = os.statvfs(disk)
+    if lacking == "inodes":
+        for number in range(status.f_favail):
+            (disk / f"other-{number}").touch()
+    else:
+        used_bytes = (status.f_blocks - status.f_bfree) * status.f_frsize
+        subprocess.run(["mount", "-o", f"remount,size={used_bytes}", disk], check=True)
+    server.start()
+    for key in keys:
+        s3.delete_object(Bucket="bucket", Key=key)
+    command(server, "sweep")
+    assert not [path for path in disk.glob("**/?/?/*") if len(path.name) == 32]
 
 
 def test_blobs_in_sqlite_are_served_after_their_own_disk_has_filled(disk: Path, start_server: StartServer) -> None:

@@ -12,6 +12,7 @@ import sys
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from random import Random
 
@@ -21,11 +22,12 @@ from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import COPY
 from bleepstore.storage.erasure.disk import READ_BLOCKS_MAX, Disk, DiskUnavailable, FragmentDamaged, FragmentMissing
-from bleepstore.storage.erasure.disks import directory, packs
+from bleepstore.storage.erasure.disks import directory, pack, packs
 from bleepstore.storage.erasure.disks.local import LocalDisk
 from bleepstore.util import syscalls
 from tests import ROOT
 from tests.support.damage import flip, stored_at
+from tests.support.disks import mounted_image
 from tests.support.pools import Disks, put_fragment, require_packs
 from tests.support.waiting import eventually, wait_until
 
@@ -99,6 +101,16 @@ def lose_links(disks: Disks) -> None:
     shutil.rmtree(disks.path(0) / "fragments/copies")
 
 
+def ask(question: str, disk: Disk, disks: Disks, ref: BlobRef, count: int) -> object:
+    """Return whether the disk knows of the fragment `ref`, and of `count` in all."""
+    return {
+        "read": lambda: read(disk, ref) == CONTENTS[ref],
+        "find": lambda: len(disk.find(ref)) == 1,
+        "list": lambda: len(disk.fragments(SET)) == count,
+        "delete": lambda: disk.delete_some([ref]) and not has_bytes_of(disks, CONTENTS[ref]),
+    }[question]()
+
+
 def has_bytes_of(disks: Disks, content: bytes) -> bool:
     return any(content[:64] in each.read_bytes() for each in pack_files(disks))
 
@@ -148,13 +160,7 @@ def test_waiting_fragments_share_one_sync_and_none_is_visible_before_it(
 def test_lost_links_return_before_the_disk_answers(disk: LocalDisk, disks: Disks, question: str) -> None:
     put_and_die(disk)
     lose_links(disks)
-    ask = {
-        "read": lambda: read(disk, REFS[3]) == CONTENTS[REFS[3]],
-        "find": lambda: len(disk.find(REFS[3])) == 1,
-        "list": lambda: len(disk.fragments(SET)) == len(REFS),
-        "delete": lambda: disk.delete_some(REFS[3:4]) and not has_bytes_of(disks, CONTENTS[REFS[3]]),
-    }
-    assert ask[question]()
+    assert ask(question, disk, disks, REFS[3], len(REFS))
     assert stored(disk) == (all_but(REFS[3]) if question == "delete" else CONTENTS)
     assert eventually(lambda: not unsettled(disks))
 
@@ -212,6 +218,9 @@ def test_recovery_skips_erased_torn_and_damaged_records_and_keeps_a_replacement(
         file.truncate(extents[7][1] + 5_000)
     lose_links(disks)
     put_fragment(disk, REFS[5], b"replaced")
+    with pytest.raises(FragmentDamaged):
+        read(disk, REFS[1])
+    disk.delete(REFS[1])
     assert stored(disk) == all_but(*(REFS[number] for number in (1, 2, 4, 7))) | {REFS[5]: b"replaced"}
 
 
@@ -237,15 +246,67 @@ def test_a_pack_inside_an_object_restores_nothing(disk: LocalDisk, disks: Disks)
     assert stored(disk) == {}
 
 
-def test_a_pack_in_use_is_left_to_its_process_and_a_settled_one_can_be_recovered_on_request(disks: Disks) -> None:
-    other = LocalDisk(str(disks.path(0)), disks.member(0).id, reserve_bytes=0)
-    put(other)
-    link(disks, REFS[0]).unlink()
-    assert stored(disks.disk(0)) == all_but(REFS[0])
-    other.close()
-    assert (stored(disks.disk(0)), unsettled(disks)) == (all_but(REFS[0]), [])
-    (disks.path(0) / "fragments/packs/canary").unlink()
-    assert stored(disks.disk(0)) == CONTENTS
+@pytest.mark.parametrize("is_settled", [False, True])
+@pytest.mark.parametrize("question", ["read", "find", "list", "delete"])
+def test_a_link_that_a_job_has_removed_returns_although_the_canary_is_there(
+    disk: LocalDisk, disks: Disks, question: str, is_settled: bool
+) -> None:
+    with closing(LocalDisk(disk.path, disk.id, reserve_bytes=0)) as other:
+        put(other)
+        other.delete(REFS[1])
+        if is_settled:
+            other.close()
+        lose_links(disks)
+        assert ask(question, disk, disks, REFS[3], len(REFS) - 1)
+        assert stored(disk) == (all_but(REFS[1], REFS[3]) if question == "delete" else all_but(REFS[1]))
+        assert len(unsettled(disks)) == (not is_settled)
+
+
+def test_a_listing_indexes_the_packs_of_an_earlier_release_and_drops_deleted_fragments(
+    disk: LocalDisk, disks: Disks
+) -> None:
+    put(disk)
+    disk.close()
+    index = disks.path(0) / "fragments/packs/index/4f"
+    shutil.rmtree(index.parent)
+    disk.fragments(SET)
+    index.write_bytes(b"\n4f\xff torn" + index.read_bytes() + b"\n4f00")
+    lose_links(disks)
+    assert stored(disk) == CONTENTS
+    disk.delete_some(REFS[:4])
+    assert stored(disk) == all_but(*REFS[:4])
+    assert [line.split()[0] for line in sorted(index.read_text().strip().splitlines())] == REFS[4:]
+
+
+@pytest.mark.full
+def test_a_miss_on_a_read_only_disk_reads_no_pack_again(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with mounted_image(tmp_path, "ext4") as root, Disks(root, 2) as disks:
+        put_and_die(disks.disk(0))
+        subprocess.run(["mount", "--bind", "-o", "ro", disks.path(0), disks.path(0)], check=True)
+        disk, read_tag, tags_read = disks.disk(0), pack.read_tag, []
+        monkeypatch.setattr(pack, "read_tag", lambda *where: tags_read.append(where) or read_tag(*where))
+        assert not disk.find(BlobRef("4f" * 16))
+        assert len(tags_read) == len(REFS)
+        wait_until(lambda: disk._packs._stuck, "the attempt to settle the pack")
+        assert not disk.find(BlobRef("4f" * 16))
+        assert len(tags_read) == len(REFS)
+        assert stored(disk) == CONTENTS
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("options", [("xfs", "-b", "size=65536"), ("ext4", "-O", "bigalloc", "-C", "65536")])
+def test_a_disk_with_large_blocks_gets_no_packs_and_frees_those_that_it_has(tmp_path: Path, options: list[str]) -> None:
+    with mounted_image(tmp_path, *options) as root, Disks(root, 2) as disks:
+        put(disks.disk(0), REFS[:1])
+        assert not pack_files(disks)
+        with closing(LocalDisk(str(disks.path(0)), disks.member(0).id, reserve_bytes=0)) as earlier_release:
+            earlier_release._packs._suits_file_system = True
+            put(earlier_release, REFS[1:])
+        assert pack_files(disks)
+        disks.disk(0).delete_some(REFS[::2])
+        assert stored(disks.disk(0)) == all_but(*REFS[::2])
+        disks.disk(0).delete_some(REFS)
+        assert not pack_files(disks)
 
 
 def test_a_deleted_fragments_bytes_go_at_once_and_its_pack_with_the_last_one(
@@ -283,7 +344,9 @@ def test_a_replaced_record_is_erased(disk: LocalDisk, disks: Disks, content: byt
 
 
 @pytest.mark.parametrize("mistake", ["neighbour", "text", "pack", "start"])
-def test_a_wrong_link_is_damage_and_deleting_it_erases_nothing(disk: LocalDisk, disks: Disks, mistake: str) -> None:
+def test_a_wrong_link_is_damage_and_deleting_it_erases_only_its_own_record(
+    disk: LocalDisk, disks: Disks, mistake: str
+) -> None:
     put(disk)
     path, text = link(disks, REFS[0]), os.readlink(link(disks, REFS[1]))
     pack, start, size_bytes = text.split(":")

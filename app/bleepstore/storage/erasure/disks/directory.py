@@ -4,7 +4,8 @@
     documents/layout            the layout, and other small documents
     fragments/4+2/4/f/4f0c…     a fragment (fragment.py); copies are in fragments/copies
     fragments/packs/7d/7d31…    a pack of small fragments, each of which has a link in place of its file (pack.py)
-    fragments/packs/unsettled/  an empty file for each pack whose links are not yet durable
+    fragments/packs/unsettled/  a file for each pack whose links are not yet durable
+    fragments/packs/index/4f    where the settled packs have the fragments of a set (pack_index.py)
     fragments/packs/canary      a link that is missing if another program has dropped the links (packs.py)
     pending/4f/4f0c…            an empty file for each blob that needs healing
     tmp/812-9b1f…/              temporary files of one process (local/temp_dir.py)

@@ -23,6 +23,7 @@ from bleepstore.storage.erasure.code import COPY, Code
 from bleepstore.storage.erasure.disk import (
     DOCUMENT_MAX_BYTES,
     LAYOUT,
+    MARKER,
     PAGE_MAX,
     PENDING_COUNT_MAX,
     READ_BLOCKS_MAX,
@@ -45,6 +46,7 @@ from bleepstore.storage.erasure.disks.writer import Destination, LocalFragmentWr
 from bleepstore.storage.erasure.layout import SETS, Layout, NewerLayout, UnreadableLayout
 from bleepstore.storage.local import files
 from bleepstore.storage.local.temp_dir import remove_dead
+from bleepstore.util import durable_files
 from bleepstore.util.page_cache import link_cached, open_cached, stamp_cached
 
 HUNG_S: Final = 10.0  # a disk on which a call has taken this long counts as hung
@@ -141,6 +143,7 @@ class LocalDisk(Disk):
                 if found := self._read(ref, code, first_block, count):
                     return found
             self._packs.recover()  # the fragment's link may be missing or outdated
+            self._packs.relink(ref)
             if (found := self._read(ref, code, first_block, count)) is None:
                 self._files.require()
                 raise FragmentMissing(f"the disk has no {code} fragment of blob {ref}")
@@ -159,6 +162,8 @@ class LocalDisk(Disk):
         found, damage = [], None
         with self._files.call():
             self._packs.recover()
+            if not self._has_name(ref, self._files.codes()):
+                self._packs.relink(ref)
             for code in self._files.codes():
                 try:
                     if result := self._read(ref, code, 0, 0):
@@ -182,10 +187,13 @@ class LocalDisk(Disk):
                 self._packs.recover()
             codes = self._files.codes() if code is None else [code]
             for count, ref in enumerate(refs, 1):
+                if not self._has_name(ref, codes):
+                    self._packs.erase_indexed(ref, code)
                 for each in [None, *codes] if COPY in codes else codes:
                     path = self._files.fragment_path(ref, each)
-                    if each is not None and (link := files.link_at(path)) is not None:
-                        self._packs.erase(ref, each, link)  # first, or a crash would leave a record without a name
+                    # The record goes first, or a crash would bring the fragment back.
+                    if each is not None and (link := files.link_at(path)) and not self._packs.erase(ref, each, link):
+                        self._packs.erase_indexed(ref, each)
                     files.unlink(path)
                 if time.monotonic() > until_s:
                     return count
@@ -197,6 +205,8 @@ class LocalDisk(Disk):
         listed: dict[BlobRef, dict[Code, Listed]] = {}
         with self._files.errors():
             self._packs.recover()
+            if not after:
+                self._packs.relink_set(f"{set_number:02x}")
             # Callers take a short page for the last one, so files that are deleted meanwhile must be made up for.
             while wanted := PAGE_MAX - len(listed):
                 pages = self._names(f"{set_number:02x}", after, wanted)
@@ -247,7 +257,9 @@ class LocalDisk(Disk):
             self._files.restore_top_level()
             with locked(os.path.dirname(path)) if name == LAYOUT else nullcontext():
                 if name != LAYOUT or self._accepts(content):
-                    self._files.replace(path, content)
+                    # The sweep needs a renewed marker, also to make room on a full disk.
+                    with durable_files.in_place_if_full(path, content) if name == MARKER else nullcontext():
+                        self._files.replace(path, content)
 
     def layout(self) -> Layout | None:
         """Return the disk's copy of the layout, or None if it has none. Raises: UnreadableLayout."""
@@ -293,6 +305,10 @@ class LocalDisk(Disk):
         return not own or offered.version > own.version
 
     # -- files ---------------------------------------------------------------------------------------------------
+
+    def _has_name(self, ref: BlobRef, codes: Sequence[Code]) -> bool:
+        """Return whether a blob has a file or a link. Most are not copies, which come first in `codes`."""
+        return any(files.exists(self._files.fragment_path(ref, code), follows_link=False) for code in reversed(codes))
 
     def _read(self, ref: BlobRef, code: Code, first_block: int, count: int) -> tuple[Fragment, bytes] | None:
         path = self._files.fragment_path(ref, code)

@@ -4,7 +4,7 @@
     tag        pack id (16) | reference (16) | data (1) | parity (1) | size of those bytes (4)
 
 In place of the fragment's file there is a symbolic link, whose text "PACK:START:SIZE" is no path. The file system thus
-remains the index, which all processes share. Tags serve to restore lost links, and to check a link before its record is
+finds the fragment, for all processes. Tags serve to restore lost links, and to check a link before its record is
 erased. No client knows a pack's id, so an object's content cannot pass for a tag.
 """
 
@@ -24,8 +24,8 @@ from bleepstore.storage.erasure.disk import FragmentDamaged
 from bleepstore.storage.local.writer import PAGE_BYTES
 
 NAME: Final = re.compile(r"[0-9a-f]{32}")
+LINK: Final = re.compile(r"([0-9a-f]{32}):([0-9]{1,12}):([0-9]{1,9})")
 
-_LINK: Final = re.compile(r"([0-9a-f]{32}):([0-9]{1,12}):([0-9]{1,9})")
 _TAG: Final = struct.Struct(">16s16sBBI")
 
 
@@ -42,7 +42,7 @@ class Extent(NamedTuple):
     @classmethod
     def parse(cls, link: str) -> Extent:
         """Raises: FragmentDamaged."""
-        if (found := _LINK.fullmatch(link)) is None:
+        if (found := LINK.fullmatch(link)) is None:
             raise FragmentDamaged("the link does not name a part of a pack")
         return cls(found[1], int(found[2]), int(found[3]))
 

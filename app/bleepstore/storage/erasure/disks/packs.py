@@ -3,7 +3,10 @@
 Each process appends to a pack of its own, and locks it. A fragment is durable once the pack is synced. Its link is not
 synced, so the pack is *unsettled* until the whole file system has been. If an unsettled pack has no lock, its links may
 have been lost, and **`recover` must run before the disk lists its fragments or calls one missing or damaged.**
-Tools that copy or tidy a disk may drop all links. The *canary* is one more link, and without it all packs are unsettled.
+
+Tools that copy or tidy a disk may drop any link, so **`relink` must run too,** which asks the index (pack_index.py). The
+index learns of the packs of earlier releases only from their links. The *canary* is one more link, and without it all packs
+are unsettled, and so indexed anew.
 
 Erasing a record punches a hole into its pack. A settled pack that has nothing else is removed, so none is ever rewritten.
 """
@@ -15,8 +18,9 @@ import fcntl
 import os
 import secrets
 import threading
+import time
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from copy import copy
 from functools import cached_property, partial
@@ -24,12 +28,14 @@ from pathlib import Path
 from typing import Final
 
 from bleepstore import runtime
+from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.domain.types import BlobRef
 from bleepstore.storage.erasure.code import Code
 from bleepstore.storage.erasure.disk import DiskUnavailable, FragmentDamaged
 from bleepstore.storage.erasure.disks import directory, fragment, pack
 from bleepstore.storage.erasure.disks.pack import Extent, Tag
-from bleepstore.storage.erasure.disks.tree import DiskFiles
+from bleepstore.storage.erasure.disks.pack_index import PackIndex, entries
+from bleepstore.storage.erasure.disks.tree import DiskFiles, references
 from bleepstore.storage.local import files
 from bleepstore.storage.local.writer import PAGE_BYTES
 from bleepstore.util import mounts, page_cache, syscalls
@@ -38,6 +44,8 @@ PACKED_MAX_BYTES: Final = 256 << 10  # of a fragment; for a larger one, a file o
 PACK_BYTES: Final = 64 << 20  # a pack is settled once it has this size
 # They punch holes, sync links with the file system, and keep the order of a hole and the removal of its link.
 FILE_SYSTEMS: Final = ("ext4", "xfs")
+SETTLE_AGAIN_S: Final = 600  # after a failure, as on a read-only disk
+OUTDATED_SHARE_MAX: Final = 0.25  # of a set's entries in the index
 
 
 class _Record:
@@ -55,7 +63,8 @@ class _OwnPack:
 
     def __init__(self, disk_files: DiskFiles, writes_directly: bool) -> None:
         self.name, self.size_bytes, self.pid = secrets.token_hex(16), 0, os.getpid()
-        self.path = disk_files.pack_path(self.name)
+        self.path, self._unsettled = disk_files.pack_path(self.name), disk_files.unsettled_path(self.name)
+        self.tags: list[Tag] = []
         disk_files.require_format(directory.FORMAT_WITH_PACKS)
         temporary, self.fd = disk_files.create_temporary()
         try:
@@ -64,7 +73,7 @@ class _OwnPack:
             self._identity = status.st_dev, status.st_ino
             syscalls.fsync(self.fd)
             disk_files.move_in(temporary, self.path)
-            disk_files.replace(disk_files.unsettled_path(self.name), b"")
+            disk_files.replace(self._unsettled, b"")
         except BaseException:
             os.close(self.fd)
             for path in (temporary, self.path):
@@ -90,6 +99,16 @@ class _OwnPack:
         if not self.is_in_place():
             raise DiskUnavailable("A pack was removed while it was being written.")
 
+    def index(self, tags: Sequence[Tag]) -> None:
+        """Add entries for records that have been written. Recovery makes up for those that a power cut takes."""
+        fd = os.open(self._unsettled, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
+        try:
+            if os.write(fd, content := entries(tags)) < len(content):
+                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        finally:
+            os.close(fd)
+        self.tags += tags
+
     def is_in_place(self) -> bool:
         """Return False if the pack has been removed, its disk mounted anew, or this process forked. Raises: OSError."""
         if self.pid != os.getpid():
@@ -110,6 +129,8 @@ class Packs:
         self._waiting: deque[_Record] = deque()
         self._appending = threading.Lock()
         self._own: _OwnPack | None = None
+        self._index = PackIndex(disk_files)
+        self._stuck: dict[str, tuple[float, bytes]] = {}  # packs that could not be settled: when, and their entries
 
     def takes(self, size_hint: int | None) -> bool:
         return (
@@ -136,24 +157,57 @@ class Packs:
         with self._appending:
             own, self._own = self._own, None
         if own is not None and own.pid == os.getpid():
-            self._settle(own.fd, own.name)
+            self._settle(own.fd, own.name, own.tags)
 
     def recover(self) -> None:
         """Restore the links of the unsettled packs that no process has any more."""
         if not self._has_canary() and files.exists(self._files.packs):
             self._create_canary()
+        for name, (since_s, _) in self._stuck.copy().items():
+            if time.monotonic() - since_s > SETTLE_AGAIN_S:
+                self._stuck.pop(name, None)
         for name in filter(pack.NAME.fullmatch, files.names(self._files.unsettled)):
-            if self._is_abandoned(name):
+            if name not in self._stuck and self._is_abandoned(name):
                 with directory.locked(self._files.unsettled):  # only now, so that a suspended process holds up nobody
                     self._recover(name)
 
-    def erase(self, ref: BlobRef, code: Code, link: str) -> None:
-        """Give the space of a link's record back. A damaged link erases nothing, because it may name another record."""
+    def relink(self, ref: BlobRef) -> None:
+        """Restore the links of a blob's fragments, if they have none."""
+        for tag in reversed(self._indexed(ref)):
+            self._relink(tag)
+
+    def relink_set(self, prefix: str) -> None:
+        """Restore the links of the set with these two digits, and bring its entries in the index up to date."""
+        tags, outdated = self._indexed(prefix), set()
+        names = {
+            code: set(references(self._files.set_directory(prefix, code), prefix)) for code in self._files.folders()
+        }
+        for tag in reversed(tags):
+            if tag.ref not in names.get(tag.code, ()) and not self._relink(tag):
+                outdated.add(tag)
+        for tag in tags:
+            names.get(tag.code, set()).discard(tag.ref)
+        with suppress(OSError, ServiceUnavailable):  # the disk may be full or read-only
+            if len(outdated) + len(tags) - len(set(tags)) > len(tags) * OUTDATED_SHARE_MAX:
+                self._index.remove(prefix, outdated)
+            if files.exists(self._files.packs) and (unknown := list(self._linked(names))):
+                self._index.add(unknown)
+
+    def erase_indexed(self, ref: BlobRef, code: Code | None) -> None:
+        """Erase a blob's records, in one code or in all, without the help of their links."""
+        for tag in self._indexed(ref):
+            if code in (None, tag.code):
+                self.erase(ref, tag.code, str(tag.extent))
+
+    def erase(self, ref: BlobRef, code: Code, link: str) -> bool:
+        """Give the space of a link's record back. Return False if the link is damaged, and so may name another record."""
         with self._opened(ref, code, link, os.O_RDWR) as found:
             if found is not None:
                 fd, extent = found
                 _punch(fd, extent)
+                self._punch_blocks(fd, extent)
                 self._remove_if_empty(fd, extent.pack)
+            return found is not None
 
     @contextmanager
     def replacing(self, ref: BlobRef, code: Code) -> Iterator[str]:
@@ -166,7 +220,38 @@ class Packs:
 
     @cached_property
     def _suits_file_system(self) -> bool:
-        return mounts.mount_of(mounts.mounts(), Path(os.path.realpath(self._files.root))).kind in FILE_SYSTEMS
+        kind = mounts.mount_of(mounts.mounts(), Path(os.path.realpath(self._files.root))).kind
+        return kind in FILE_SYSTEMS and self._block_bytes <= PAGE_BYTES
+
+    @cached_property
+    def _block_bytes(self) -> int:
+        """The least that a hole can free. ext4's clusters show only in the space that a small file takes."""
+        taken_bytes = os.stat(f"{self._files.root}/{directory.IDENTITY}").st_blocks * 512
+        is_cluster = taken_bytes > 2 * PAGE_BYTES  # extended attributes may take a second block
+        return max(os.statvfs(self._files.root).f_frsize, taken_bytes if is_cluster else 0)
+
+    def _punch_blocks(self, fd: int, extent: Extent) -> None:
+        """Free the blocks that an erased record has shared, if nothing else is in them. No pack grows on such a disk."""
+        if (size_bytes := self._block_bytes) > PAGE_BYTES:
+            for start in {offset // size_bytes * size_bytes for offset in (extent.start, extent.end - 1)}:
+                if not os.pread(fd, size_bytes, start).strip(b"\0"):
+                    syscalls.punch_hole(fd, start, size_bytes)
+
+    def _indexed(self, prefix: str) -> list[Tag]:
+        return self._index.tags(prefix, *(content for _, content in self._stuck.copy().values()))
+
+    def _linked(self, names: Mapping[Code, Iterable[BlobRef]]) -> Iterator[Tag]:
+        for code, refs in names.items():
+            for ref in refs:
+                if (link := files.link_at(self._files.fragment_path(ref, code))) and pack.LINK.fullmatch(link):
+                    yield Tag(Extent.parse(link), ref, code)
+
+    def _relink(self, tag: Tag) -> bool:
+        """Link a record unless its fragment exists. Return False if the pack does not have that record."""
+        with self._opened(tag.ref, tag.code, str(tag.extent), os.O_RDONLY) as found:
+            if found is not None and not files.exists(self._files.fragment_path(tag.ref, tag.code), follows_link=False):
+                self._link(tag)
+            return found is not None
 
     @contextmanager
     def _opened(self, ref: BlobRef, code: Code, link: str, mode: int) -> Iterator[tuple[int, Extent] | None]:
@@ -192,6 +277,7 @@ class Packs:
         tags = [own.place(record) for record in batch]
         try:
             own.write([record.content for record in batch])
+            own.index(tags)
             for tag in tags:
                 self._link(tag)
         except BaseException:
@@ -202,7 +288,7 @@ class Packs:
             self._abandon()  # after a failed sync, the kernel no longer knows what is durable
             raise
         if own.size_bytes >= PACK_BYTES:
-            runtime.start_thread(partial(self._settle, own.fd, own.name))
+            runtime.start_thread(partial(self._settle, own.fd, own.name, own.tags))
             self._own = None
 
     def _has_canary(self) -> bool:
@@ -242,12 +328,16 @@ class Packs:
             return  # it has been settled and emptied meanwhile
         with open(fd, "rb", buffering=0):
             end = os.fstat(fd).st_size // PAGE_BYTES * PAGE_BYTES
+            tags = []
             while end > 0:  # backwards, so that the later of two records for one fragment wins
-                tag = pack.read_tag(fd, name, end)
-                end = tag.extent.start if tag and self._restore(fd, tag) else end - PAGE_BYTES
+                if (tag := pack.read_tag(fd, name, end)) and self._restore(fd, tag):
+                    tags.append(tag)
+                    end = tag.extent.start
+                else:
+                    end -= PAGE_BYTES
             with suppress(BlockingIOError):  # somebody else is settling the pack, or is about to recover it again
                 fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                runtime.start_thread(partial(self._settle, os.dup(fd), name))
+                runtime.start_thread(partial(self._settle, os.dup(fd), name, tags[::-1]))
 
     def _restore(self, fd: int, tag: Tag) -> bool:
         """Link a record unless its fragment exists. Return False if the record is torn or damaged."""
@@ -268,16 +358,22 @@ class Packs:
                 self._link(tag)
         return True
 
-    def _settle(self, fd: int, name: str) -> None:
-        """Make the links of a locked pack durable, and close it. If that fails, `recover` tries again."""
+    def _settle(self, fd: int, name: str, tags: Sequence[Tag]) -> None:
+        """Make the links and entries of a locked pack durable, and close it. If that fails, `recover` tries again."""
         try:
-            with suppress(OSError):
+            if self._is_at_its_path(fd, name):
+                self._index.add(tags)
                 syscalls.syncfs(fd)
-                if os.path.samestat(os.fstat(fd), os.stat(self._files.pack_path(name))):
-                    files.unlink(self._files.unsettled_path(name))
-                    self._remove_if_empty(fd, name)
+            if self._is_at_its_path(fd, name):
+                files.unlink(self._files.unsettled_path(name))
+                self._remove_if_empty(fd, name)
+        except OSError:
+            self._stuck[name] = time.monotonic(), entries(tags)
         finally:
             os.close(fd)
+
+    def _is_at_its_path(self, fd: int, name: str) -> bool:
+        return os.path.samestat(os.fstat(fd), os.stat(self._files.pack_path(name)))
 
     def _remove_if_empty(self, fd: int, name: str) -> None:
         # In this order, because a pack that is still unsettled can get more records.

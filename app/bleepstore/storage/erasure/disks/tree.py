@@ -49,6 +49,7 @@ class DiskFiles(LocalDirectories):
         self.pending = f"{root}/{PENDING}"
         self.packs = f"{root}/{PACKS}"
         self.unsettled = f"{self.packs}/unsettled"
+        self.index = f"{self.packs}/index"
         self.canary = f"{self.packs}/canary"
         self._id = disk_id
         self._monotonic = monotonic
