@@ -12,7 +12,7 @@ import flask
 from bleepstore.console import forms
 from bleepstore.console.errors import Failure
 from bleepstore.console.form_parser import FormRequest
-from bleepstore.console.objects import json_text, preview, selection, tables
+from bleepstore.console.objects import csv_dialect, json_text, preview, selection, tables
 from bleepstore.console.objects.search import Criteria
 
 SEEDS: Final = (
@@ -38,5 +38,5 @@ def read_input(data: bytes) -> bool:
     with suppress(Failure):
         text, is_cut, *_ = preview.decoded(data, False)
         assert b"".join(json_text.indented(text).encode().split()) == b"".join(text.encode().split())
-        return bool(tables.from_csv(text, is_cut).columns)
+        return bool(tables.from_csv(text, is_cut, csv_dialect.detected(text, is_cut)).columns)
     return False

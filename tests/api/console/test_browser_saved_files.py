@@ -25,3 +25,21 @@ def test_csv_from_excel_can_be_queried_like_its_preview(site, new_tab):
         tab.fill({"S3 Select query": """SELECT s."größe", note FROM S3Object s WHERE city = 'Zürich'"""})
         tab.press("Run")
         assert tab.preview("1 row").locator("td").all_text_contents() == ["1,5", "5 €;\nor more"], name
+
+
+def test_the_dialect_is_shown_and_applies_to_the_preview_and_the_query(site, root, root_tab):
+    tab, bucket = root_tab, site.bucket({"a.csv": b"Artikel;Preis (netto, EUR)\n'Tee';1,50\n\"Salz\";2,00\n"})
+    tab.go(at(bucket, "/object", key="a.csv"))
+    assert tab.page.get_by_label("Delimiter").input_value() == "semicolon"
+    tab.fill({"S3 Select query": "SELECT * FROM S3Object LIMIT 1"})
+    for choice, cells in (
+        ({}, ["'Tee'", "1,50", "Salz", "2,00"]),
+        ({"Quotes": "Single"}, ["Tee", "1,50", '"Salz"', "2,00"]),
+        ({"Quotes": "None", "Delimiter": "Comma"}, ["'Tee';1", "50", '"Salz";2', "00"]),
+    ):
+        tab.fill(choice)
+        tab.preview(cells[2])
+        assert tab.preview("2 rows").locator("td").all_text_contents() == cells
+        tab.press("Run")
+        assert tab.preview("1 row").locator("td").all_text_contents() == cells[:2]
+    assert "must be one of tab, semicolon" in root.get(at(bucket, "/preview", key="a.csv", delimiter="]")).text

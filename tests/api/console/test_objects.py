@@ -11,6 +11,7 @@ import tarfile
 import pytest
 import requests
 
+from bleepstore.console.objects import csv_dialect
 from bleepstore.console.objects.deleting import DELETE_KEYS
 from bleepstore.console.objects.json_text import indented
 from bleepstore.console.objects.tables import from_records
@@ -217,6 +218,22 @@ def test_csv_is_shown_however_it_was_saved(site, root):
         page = root.get(at(bucket, "/preview", key=key)).text
         assert "<th>größe</th><th>a,b,c</th>" in page, key
         assert "<td>007</td><td>x\r\ny</td>" in page, key
+
+
+def test_the_delimiter_is_found_in_the_whole_sample():
+    expected = {
+        "Artikel;Preis (netto, EUR)\nTee;1,50\n": "semicolon",
+        "Artikel;Preis (netto, EUR, je kg)\rTee;1,50\rSalz;2": "semicolon",
+        "name,tags (a;b;c)\nann,a;b\nbob,d\n": "comma",
+        "Report, May\n\na;b;c\n1,5;2;3\n4;5;6\n": "semicolon",
+        'id,text\n1,"a;b\n;"\n2,5" disk\n3,it\'s\n': "comma",
+        "a\tb, c\n1\t2,5\n": "tab",
+        "a|b\n1,5|x\n": "bar",
+        "sep=,\na;b,c\n1;2,3\n": "comma",
+        "one column\nvalue\n": "comma",
+        "": "comma",
+    }
+    assert {text: csv_dialect.detected(text, False).delimiter for text in expected} == expected
 
 
 def test_indenting_json_changes_no_value():

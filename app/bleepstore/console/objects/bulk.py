@@ -14,7 +14,16 @@ import flask
 
 from bleepstore.console import forms
 from bleepstore.console.errors import Failure, attempt, reworded
-from bleepstore.console.objects import deleting, paths, publishing, reach, selection, transfers, undeleting
+from bleepstore.console.objects import (
+    deleting,
+    iceberg_tables,
+    paths,
+    publishing,
+    reach,
+    selection,
+    transfers,
+    undeleting,
+)
 from bleepstore.console.objects.address import Address
 from bleepstore.console.objects.progress import Progress
 from bleepstore.console.objects.reach import Reach
@@ -34,8 +43,8 @@ _ACTION: Final = "<any(delete, purge, undelete, copy, move, rename):action>"  # 
 class _Question(Exception):
     """The visitor must agree before the step can go on. The button sends `answer` as a field."""
 
-    def __init__(self, answer: str, example: str) -> None:
-        self.answer, self.example = answer, example
+    def __init__(self, answer: str, example: str = "", tables: iceberg_tables.Affected | None = None) -> None:
+        self.answer, self.example, self.tables = answer, example, tables
 
 
 @bp.post(f"/ask/{_ACTION}")
@@ -111,10 +120,13 @@ def _advance(bucket: str, items: list[str], progress: Progress) -> bool:
     action = progress.action
     remaining = _selected(bucket, action, items, progress.after)
     if action in ("delete", "purge"):
+        _ask_about_tables(bucket, items, progress)
         return deleting.delete_some(bucket, remaining, progress)
     if action == "undelete":
         return undeleting.undelete_some(bucket, remaining, _reach(bucket, items[0]), progress)
     plan, is_cut_short = transfers.Plan.requested(bucket, action, items), False
+    if action != "copy":
+        _ask_about_tables(bucket, items, progress)
     if not (progress.after or forms.text("merge")) and (folder := plan.first_merged()):
         raise _Question("merge", f"{plan.to_bucket}/{folder}")
     if not forms.text("publish") and publishing.is_possible(bucket, plan.to_bucket, plan.moved):
@@ -125,3 +137,8 @@ def _advance(bucket: str, items: list[str], progress: Progress) -> bool:
             raise _Question("publish", f"{plan.to_bucket}/{key}")
         remaining, is_cut_short = iter(ahead), next(remaining, None) is not None
     return transfers.transfer_some(plan, remaining, progress) or is_cut_short
+
+
+def _ask_about_tables(bucket: str, items: list[str], progress: Progress) -> None:
+    if not (progress.after or forms.text("break_tables")) and (tables := iceberg_tables.affected(bucket, items)):
+        raise _Question("break_tables", tables=tables)

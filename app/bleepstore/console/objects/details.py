@@ -9,7 +9,7 @@ import flask
 from bleepstore.console import context, forms, gateway, xml
 from bleepstore.console.access import anonymous
 from bleepstore.console.errors import Failure, attempt
-from bleepstore.console.objects import copying, kinds, locks, paths, properties, reach
+from bleepstore.console.objects import copying, kinds, locks, paths, preview, properties, reach
 from bleepstore.console.objects.address import Address
 from bleepstore.console.objects.versions import history_of
 from bleepstore.console.pages import done, render
@@ -42,10 +42,12 @@ def page(bucket: str) -> str:
     }
     if isinstance(head, Failure):
         return render("objects/object", **shown)
+    kind = kinds.classify(address.key, head.get("content-type", ""))[0]
     return render(
         "objects/object",
         **shown,
-        kind=kinds.classify(address.key, head.get("content-type", ""))[0],
+        kind=kind,
+        dialect=preview.dialect_of(address, int(head["content-length"]))._asdict() if kind == "csv" else {},
         exposure=anonymous.of_object(address),
         tags=attempt(copying.tags_of, address),
         metadata=properties.user_metadata(head),

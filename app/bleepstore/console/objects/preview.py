@@ -12,7 +12,7 @@ from bleepstore import runtime
 from bleepstore.console import forms, gateway
 from bleepstore.console.errors import Failure
 from bleepstore.console.guards import SANDBOX_POLICY
-from bleepstore.console.objects import json_text, kinds, markdown, tables
+from bleepstore.console.objects import csv_dialect, json_text, kinds, markdown, tables
 from bleepstore.console.objects.address import Address
 from bleepstore.console.pages import render
 from bleepstore.domain.errors import SlowDown
@@ -47,16 +47,27 @@ def _content(address: Address, sql: str) -> dict[str, Any]:
     if kind == "parquet":
         return {"table": tables.select(address, sql or tables.FIRST_ROWS, {"Parquet": {}})}
     text, is_cut, is_gzip, encoding = beginning(address, size_bytes)
-    if sql:
-        options = {**tables.csv_options(text), "Encoding": encoding}
-        source = {"CSV": options} if kind == "csv" else {"JSON": {"Type": "DOCUMENT"}}
-        return {"table": tables.select(address, sql, {"CompressionType": "GZIP" if is_gzip else "NONE", **source})}
+    source: dict[str, object] = {"JSON": {"Type": "DOCUMENT"}}
     if kind == "csv":
-        return {"table": runtime.offload_scan(tables.from_csv, text, is_cut)}
+        dialect = csv_dialect.requested() or runtime.offload_scan(csv_dialect.detected, text, is_cut)
+        if not sql:
+            return {"table": runtime.offload_scan(tables.from_csv, text, is_cut, dialect)}
+        source = {"CSV": {**tables.csv_options(dialect), "Encoding": encoding}}
+    if sql:
+        return {"table": tables.select(address, sql, {"CompressionType": "GZIP" if is_gzip else "NONE", **source})}
     if kind == "markdown":
         html = markdown.to_html(text)
         return {"html": html, "text": text, "is_too_complex": html is None, "is_cut": is_cut}
     return {"text": json_text.indented(text) if kind == "json" else text, "is_cut": is_cut}
+
+
+def dialect_of(address: Address, size_bytes: int) -> csv_dialect.Dialect:
+    """Detect the dialect of a CSV object. If it cannot be read, its frame says why."""
+    try:
+        text, is_cut, *_ = beginning(address, size_bytes)
+        return runtime.offload_scan(csv_dialect.detected, text, is_cut)
+    except Failure, SlowDown:
+        return csv_dialect.Dialect()
 
 
 def beginning(address: Address, size_bytes: int) -> Beginning:

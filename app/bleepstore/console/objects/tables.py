@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 from bleepstore.console import gateway, xml
 from bleepstore.console.errors import Failure
 from bleepstore.console.objects.address import Address
+from bleepstore.console.objects.csv_dialect import Dialect
 from bleepstore.runtime import paced
 from bleepstore.s3 import select_events
 from bleepstore.select.query import EXCEL_HINT
@@ -26,7 +27,6 @@ RECORD_VALUES_MAX: Final = 50_000  # estimated from commas and brackets, because
 FIRST_ROWS: Final = f"SELECT * FROM S3Object LIMIT {ROWS_MAX + 1}"  # noqa: S608 - a constant
 
 _TOO_COMPLEX: Final = "A record of the result is too complex to show. Select only some of its fields."
-_QUOTED: Final = re.compile('"[^"]*"')
 
 
 class Table(NamedTuple):
@@ -35,12 +35,12 @@ class Table(NamedTuple):
     is_cut: bool
 
 
-def from_csv(text: str, is_cut: bool) -> Table:
+def from_csv(text: str, is_cut: bool, dialect: Dialect) -> Table:
     """Parse the first rows of a CSV text without S3 Select, which is an optional package."""
-    delimiter = csv_options(text)["FieldDelimiter"]
-    # S3 Select ignores one space before a quoted field, and all spaces after it.
-    text = re.sub(f'(?<![^{delimiter}\r\n]) ?("(?:[^"]|"")*+") *', r"\1", text)
-    reader = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter)
+    delimiter, quote = dialect.characters
+    if quote:  # S3 Select ignores one space before a quoted field, and all spaces after it
+        text = re.sub(f"(?<![^{delimiter}\r\n]) ?({quote}(?:[^{quote}]|{quote}{quote})*+{quote}) *", r"\1", text)
+    reader = csv.reader(io.StringIO(text, newline=""), delimiter=delimiter, quotechar=quote or None)
     try:
         columns, *rows = list(islice(dropwhile(EXCEL_HINT.__eq__, filter(None, reader)), ROWS_MAX + 2)) or [[]]
     except csv.Error as error:
@@ -48,12 +48,13 @@ def from_csv(text: str, is_cut: bool) -> Table:
     return _table(columns, rows[:-1] if is_cut else rows, is_cut)
 
 
-def csv_options(text: str) -> dict[str, str]:
-    """Return S3 Select's description of a CSV text. The delimiter is the most frequent one in the first line."""
-    first = _QUOTED.sub("", text[:8192]).lstrip("\r\n").partition("\n")[0]
+def csv_options(dialect: Dialect) -> dict[str, str]:
+    """Return S3 Select's description of a CSV object."""
+    delimiter, quote = dialect.characters
     return {
         "FileHeaderInfo": "USE",
-        "FieldDelimiter": max(",;\t|", key=first.count),
+        "FieldDelimiter": delimiter,
+        "QuoteCharacter": quote,
         "AllowQuotedRecordDelimiter": "true",
         "Comments": "",  # by default, lines that begin with "#" would be left out
     }

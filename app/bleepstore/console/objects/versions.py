@@ -10,9 +10,9 @@ import flask
 from bleepstore.console import forms, gateway
 from bleepstore.console.access import anonymous
 from bleepstore.console.errors import Failure, attempt
-from bleepstore.console.objects import copying, listing, locks, paths, reach, selection, undeleting
+from bleepstore.console.objects import copying, iceberg_tables, listing, locks, paths, reach, selection, undeleting
 from bleepstore.console.objects.address import Address
-from bleepstore.console.pages import done
+from bleepstore.console.pages import done, render
 from bleepstore.domain.types import ListedVersion, Page, VersionQuery
 
 bp = flask.Blueprint("versions", __name__)
@@ -62,8 +62,21 @@ def delete(bucket: str) -> flask.Response:
     page = flask.url_for("details.page", bucket=bucket, key=address.key)
     if address.is_gone():
         return done("This version was already gone.", page)
+    may_break = not forms.text("break_tables") and _is_current(address)
+    if may_break and (tables := iceberg_tables.affected(bucket, [address.key])):
+        url = flask.url_for("versions.delete", seen=forms.text("seen"), **address._asdict())
+        question = render("objects/tables_question", tables=tables, url=url)
+        return flask.Response(question, headers={"HX-Retarget": "#loaded-dialog", "HX-Reswap": "innerHTML"})
     try:
         gateway.s3("DELETE", address.target())
     except Failure as failure:
         raise Failure(locks.explained(address, failure.message), failure.status) from None
     return done("Deleted the version.", page)
+
+
+def _is_current(address: Address) -> bool:
+    """Return whether a version is the object that readers get. In doubt, it is."""
+    newest = attempt(lambda: next(listing.versions_below(address.bucket, address.key), None))
+    if isinstance(newest, Failure):
+        return True
+    return newest is not None and newest.version_id == address.version and not newest.is_delete_marker

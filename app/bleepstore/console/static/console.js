@@ -45,7 +45,7 @@ function localiseDates() {
   for (const field of document.querySelectorAll(".time-field:not([data-local])")) {
     const [shown, sent] = field.querySelectorAll("input");
     const date = new Date(sent.value);
-    if (sent.value) shown.value = new Date(date - date.getTimezoneOffset() * 60000).toISOString().slice(0, 19);
+    if (sent.value) shown.defaultValue = new Date(date - date.getTimezoneOffset() * 60000).toISOString().slice(0, 19);
     field.querySelector("[data-zone]").textContent = dates.resolvedOptions().timeZone;
     field.dataset.local = "";
   }
@@ -109,7 +109,21 @@ export function messageOf(xhr) {
 
 // Dialogs
 
-on("click", "[data-opens]", (button) => document.getElementById(button.dataset.opens).showModal());
+const firstFields = new WeakMap();
+
+/** Opens a dialog as its page had it. However it was closed, nothing that was typed or answered then remains. */
+function openAfresh(dialog) {
+  const fields = dialog.querySelector(".fields");
+  if (firstFields.has(dialog)) {
+    fields.replaceChildren(...firstFields.get(dialog).cloneNode(true).childNodes);
+    htmx.process(fields);
+  } else firstFields.set(dialog, fields.cloneNode(true));
+  dialog.querySelector("form").reset(); // a browser may have restored values from before a reload
+  for (const answer of dialog.querySelectorAll(".result, .problem")) answer.replaceChildren();
+  dialog.showModal();
+}
+
+on("click", "[data-opens]", (button) => openAfresh(document.getElementById(button.dataset.opens)));
 on("click", "[data-closes]", (button) => button.closest("dialog").close());
 on("input", "dialog .fields", (fields) => fields.nextElementSibling.replaceChildren());
 on(
@@ -138,6 +152,14 @@ on("htmx:confirm", "*", (element, event) => {
   dialog.returnValue = "";
   dialog.onclose = () => dialog.returnValue === "yes" && issueRequest(true);
   dialog.showModal();
+});
+
+// Another dialect has other columns, so the preview replaces any query's result.
+on("change", ".viewer .dialect", (choices) => {
+  const form = choices.closest("form");
+  const fields = new FormData(form);
+  fields.delete("sql");
+  find(".viewer iframe").src = `${form.action}?${new URLSearchParams(fields)}`;
 });
 
 on("click", "[data-copies]", (button) => {
