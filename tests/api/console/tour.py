@@ -151,6 +151,11 @@ PAGES = {
     "bucket-restore": _job("Restore old-site"),
     "past-by-trash": (at("photos", "/past", time="1s"),),
     "lake": (at("lake"),),
+    "breaks-tables": (
+        at("lake"),
+        lambda tab: tab.press("Select sales", "checkbox"),
+        lambda tab: tab.submit("Delete", {}, "Delete", "This can break"),
+    ),
     "namespaces": (at("lake", "/tables"),),
     "namespace": (at("lake", "/tables", path="sales/"),),
     "iceberg-table": (at("lake", "/table", path="sales/orders"),),

@@ -6,16 +6,20 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
+from unicodedata import normalize
 
 import pytest
 
 from bleepstore.origins.sources.base import OriginUnavailable
 from bleepstore.origins.sources.directory import source as directory
 from bleepstore.origins.sources.directory.source import READ_THREADS
+from bleepstore.origins.sources.writing import Outgoing, Unwritable
 from bleepstore.runtime.back_off import every, retry
+from tests.api.origins.conftest import merging
 from tests.support.components import require, require_path, require_root
 from tests.support.directory_source import LONG, at_once, listed, raised, read, source_at
 from tests.support.disks import unmount
+from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy
 from tests.support.origins import Attached, with_origins, write_files
 from tests.support.process_tree import is_stopped
 from tests.support.waiting import PATIENCE_S, wait_until
@@ -109,3 +113,32 @@ def test_a_hung_mount_blocks_only_its_own_readers(tmp_path, start_server, server
         finally:
             daemon.kill()
             unmount(root / folder)
+
+
+def test_a_file_system_that_merges_normal_forms_gets_no_key_that_would_merge(server, s3, bucket, tmp_path):
+    """The mount takes both forms for one name, as ZFS does with `normalization`."""
+    require_root()
+    require_path("/dev/fuse", "load the module fuse")
+    composed, decomposed = "caf\u00e9", "cafe\u0301"
+    for key in (composed, "in/", f"in/{composed}/", f"in/{composed}/file"):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"")
+    (root := tmp_path / "root").mkdir()
+    keys = {"AWSACCESSKEYID": server.access_key, "AWSSECRETACCESSKEY": server.secret_key}
+    with FaultProxy(server.endpoint) as proxy:
+        proxy.add(Fault(merging(s3, bucket, lambda name: normalize("NFC", name)), times=ALWAYS))
+        command = [require("s3fs"), bucket, root, "-f", "-o", f"url={proxy.url},use_path_request_style"]
+        with subprocess.Popen(command, env=keys) as daemon:
+            try:
+                wait_until(lambda: root.is_mount() or daemon.poll(), "the mount")
+                source = source_at(root)
+                for key in (composed, f"in/{composed}/file"):
+                    assert not source.is_alias(source.describe(key).entry)
+                    assert source.is_alias(source.describe(key.replace(composed, decomposed)).entry)
+                writer = source.writer("0123456789abcdef")
+                writer.create_mark()
+                with pytest.raises(Unwritable, match="differs only in case or Unicode"):
+                    writer.put(Outgoing(f"in/{decomposed}/new/", 0, None), None, is_conditional=True)
+                writer.put(Outgoing(f"in/{composed}/new/", 0, None), None, is_conditional=True)
+            finally:
+                daemon.kill()
+                unmount(root)

@@ -4,17 +4,15 @@ import io
 import json
 import os
 import random
-import re
 import tarfile
 from unicodedata import normalize
-from urllib.parse import quote, unquote
 
 import pytest
 from botocore import UNSIGNED
 from botocore.exceptions import BotoCoreError, ClientError
 
-from tests.api.origins.conftest import behind
-from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, passing, spoil_download
+from tests.api.origins.conftest import behind, merging
+from tests.support.fault_proxy import ALWAYS, Fault, FaultProxy, spoil_download
 from tests.support.origins import Attached, files_in, with_origins, writable, write_files
 from tests.support.servers import boto_client
 
@@ -108,22 +106,6 @@ def test_a_miss_finds_nothing_that_a_scan_would_skip(attach, tmp_path):
     assert bucket.keys() == ["table/metadata/v1.json"]
 
 
-def merging(bucket, fold):
-    """Return a proxy's action that makes a public bucket take names for one object if `fold` makes them equal."""
-    spellings = {}
-
-    def act(exchange):
-        path = exchange.target.partition("?")[0]
-        name = unquote(path)
-        stored = spellings.setdefault(fold(name), name) if exchange.method == "PUT" else spellings.get(fold(name), name)
-        if stored != name and name.startswith(f"/{bucket}/"):
-            head = exchange.head.replace(path.encode(), quote(stored).encode(), 1)
-            exchange.head = re.sub(rb"(?i)\r\nauthorization:[^\r]*", b"", head)
-        passing(exchange)
-
-    return act
-
-
 def test_only_a_caller_who_could_learn_the_answer_makes_a_service_answer(at_service, s3, bucket):
     near, proxy = at_service
     s3.put_object(Bucket=bucket, Key="in/theirs", Body=b"theirs")
@@ -142,8 +124,6 @@ def test_only_a_caller_who_could_learn_the_answer_makes_a_service_answer(at_serv
 
 def test_a_key_that_a_service_would_merge_with_another_is_refused(at_service, s3, bucket):
     near, proxy = at_service
-    public = {"Effect": "Allow", "Principal": "*", "Action": "s3:*", "Resource": f"arn:aws:s3:::{bucket}/*"}
-    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [public]}))
     near.put("Apart", b"one")
     near.put("apart", b"other")
     for fold, first, second in (
@@ -152,13 +132,14 @@ def test_a_key_that_a_service_would_merge_with_another_is_refused(at_service, s3
         (str.lower, "Report", "REPORT"),
     ):
         proxy.clear()
-        proxy.add(Fault(merging(bucket, fold), times=ALWAYS))
+        proxy.add(Fault(merging(s3, bucket, fold), times=ALWAYS))
         near.put(first, b"first")
         assert "differs only in case or Unicode" in near.error("put_object", Key=second, Body=b"second")
         assert "differs only in case or Unicode" in near.error("delete_object", Key=second)
         assert "NoSuchKey" in near.error("get_object", Key=second)
         near.put(first, b"again")
         assert near.get(first) == b"again"
+    proxy.clear()
     assert (near.get("Apart"), near.get("apart")) == (b"one", b"other")
 
 

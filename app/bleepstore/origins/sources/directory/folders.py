@@ -90,16 +90,11 @@ def exists(folder_fd: int, name: bytes) -> bool:
 
 def is_alias(folder_fd: int, name: bytes) -> bool:
     """Return whether a name leads to an entry that is spelled otherwise. One folder may merge names, and the next not."""
-    status = os.lstat(name, dir_fd=folder_fd)
-    for other in other_spellings(name.decode()):
-        try:
-            is_merged = os.path.samestat(status, os.lstat(other.encode(), dir_fd=folder_fd))
-        except OSError:
-            continue
-        if is_merged:
-            with closed(os.open(".", os.O_RDONLY, dir_fd=folder_fd)) as fd, os.scandir(fd) as children:
-                return all(os.fsencode(each.name) != name for each in children)
-    return False
+    others = (each.encode() for each in other_spellings(name.decode()))
+    if not any(os.access(each, os.F_OK, dir_fd=folder_fd, follow_symlinks=False) for each in others):
+        return False
+    with closed(os.open(".", os.O_RDONLY, dir_fd=folder_fd)) as fd, os.scandir(fd) as children:
+        return all(os.fsencode(each.name) != name for each in children) and exists(folder_fd, name)
 
 
 def _open_child(root: Root, fd: int, name: bytes, *, creates: bool) -> int | None:
