@@ -1227,7 +1227,7 @@ paths:
       operationId: ListTrashEntries
       tags: [Trash]
       summary: ListTrashEntries
-      description: Lists the entries by key, with the last removal first.
+      description: Lists the entries by key, with the last removal first. Except for root, it needs `s3:ListBucket` for the key or prefix.
       x-iam-action: [admin:ListTrash]
       parameters:
         - {$ref: '#/components/parameters/After'}
@@ -1275,7 +1275,7 @@ paths:
       operationId: EmptyTrash
       tags: [Trash]
       summary: EmptyTrash
-      description: Removes up to 5,000 entries for good. To continue, send the response's `next` as `after`, and its `before`.
+      description: Removes up to 5,000 entries for good. To continue, send the response's `next` as `after`, and its `before`. Except for root, it needs `s3:ListBucket` for the key or prefix.
       x-iam-action: [admin:EmptyTrash]
       requestBody:
         content:
@@ -2573,7 +2573,7 @@ components:
         key: {type: [string, 'null'], minLength: 1, description: Only this key. It excludes `prefix`.}
         prefix: {type: string}
         dry_run: {type: boolean}
-        accept_gaps: {type: boolean, description: Go on even if versions of that time may be missing.}
+        accept_gaps: {type: boolean, description: 'Go on even if versions of that time may be missing, and skip the objects that have been appended to since.'}
         skip_denied: {type: boolean, description: Leave out the keys that the caller is denied.}
         trust_replica_times: {type: boolean, description: Count replicas from the time that their sender gave them.}
 
@@ -2584,6 +2584,7 @@ components:
       properties:
         time: {type: string}
         delete: {type: boolean, description: Also delete the keys that were absent then.}
+        publish: {type: boolean, description: 'Also bring back from the trash what would be public now, but may not have been before.'}
 
     NewFork:
       allOf: [{$ref: '#/components/schemas/BucketJobOptions'}]
@@ -2592,6 +2593,7 @@ components:
       properties:
         target: {type: string, description: The name of the new bucket.}
         read_only: {type: boolean}
+        accept_tables: {type: boolean, description: Freeze the fork although its Iceberg tables still refer to the source's files.}
 
     BucketJob:
       allOf: [{$ref: '#/components/schemas/BucketJobOptions'}]
@@ -2606,6 +2608,8 @@ components:
         read_only: {type: boolean}
         overwrite: {type: boolean}
         earlier: {type: boolean}
+        publish: {type: boolean}
+        accept_tables: {type: boolean}
         creates_bucket: {type: boolean, description: Whether the job creates the bucket that it fills.}
         by: {type: string}
         began: {type: string, format: date-time, description: A rewind to this time undoes a rewind.}
@@ -2616,7 +2620,7 @@ components:
         counts:
           type: object
           description: Numbers of keys, and the size of the copies, of which only `inline_bytes` are really copied. They restart from 0 when writing begins.
-          propertyNames: {enum: [keys, unchanged, restored, undeleted, copied, deleted, kept, concurrent, denied, exists, was_deleted, in_history, earlier, late_replicas, narrowed_acls, size_bytes, inline_bytes]}
+          propertyNames: {enum: [keys, unchanged, restored, undeleted, copied, deleted, kept, concurrent, denied, exists, was_deleted, in_history, earlier, private, appended, table, late_replicas, narrowed_acls, size_bytes, inline_bytes]}
           additionalProperties: {type: integer, minimum: 0}
         examples:
           type: array
@@ -2647,6 +2651,7 @@ components:
         into: {type: string, description: 'Another bucket to fill, which is created if necessary.'}
         overwrite: {type: boolean, description: Also replace the keys that have another object by now.}
         earlier: {type: boolean, description: Also take the entries of deleted buckets that had the same name. Only root may.}
+        publish: {type: boolean, description: 'Also bring back from the trash what would be public now, but may not have been before.'}
         dry_run: {type: boolean}
         skip_denied: {type: boolean, description: Leave out the keys that the caller is denied.}
 
@@ -2691,7 +2696,7 @@ components:
     TrashEntry:
       type: object
       additionalProperties: false
-      required: [key, size_bytes, removed, expires, cause, user, access_key, address, request_id, version_id, modified, was_current, delete_marker, earlier_bucket, id]
+      required: [key, size_bytes, removed, expires, cause, user, access_key, address, request_id, version_id, modified, was_current, delete_marker, earlier_bucket, of_tenant, id]
       properties:
         key: {type: string}
         size_bytes: {type: integer, minimum: 0}
@@ -2707,6 +2712,7 @@ components:
         was_current: {type: boolean}
         delete_marker: {type: boolean}
         earlier_bucket: {type: boolean, description: Whether a deleted bucket lost it whose name has passed to this one.}
+        of_tenant: {type: boolean, description: 'Whether a tenant owned the version or its bucket, so that root cannot read the entry.'}
         id: {type: string, description: The entry's version id in the bucket `stored_in`.}
 
     TrashEmptying:

@@ -37,6 +37,8 @@ _FLAGS: Final = {  # the API's names for the fields of an `Order`
     "trust_replica_times": "trusts_replicas",
     "overwrite": "overwrites",
     "earlier": "takes_earlier",
+    "publish": "publishes",
+    "accept_tables": "accepts_tables",
 }
 _COMMON: Final = ("time", "key", "prefix", "dry_run", "accept_gaps", "skip_denied", "trust_replica_times")
 
@@ -46,7 +48,7 @@ Accepted = tuple[dict[str, Any], int]
 @bp.post("/buckets/<bucket>/rewind")
 @allowed(Effect.WRITE, REWIND)
 def rewind_bucket(bucket: str) -> Accepted:
-    fields = call().fields(*_COMMON, "delete")
+    fields = call().fields(*_COMMON, "delete", "publish")
     fields.need("time")
     return _submit(jobs.Kind.REWIND, bucket, "", fields)
 
@@ -54,7 +56,7 @@ def rewind_bucket(bucket: str) -> Accepted:
 @bp.post("/buckets/<bucket>/fork")
 @allowed(Effect.WRITE, FORK)
 def fork_bucket(bucket: str) -> Accepted:
-    fields = call().fields(*_COMMON, "target", "read_only")
+    fields = call().fields(*_COMMON, "target", "read_only", "accept_tables")
     return _submit(jobs.Kind.FORK, bucket, fields.need("target"), fields)
 
 
@@ -67,7 +69,9 @@ def discard_fork(bucket: str) -> Accepted:
 @bp.post("/buckets/<bucket>/trash/restore")
 @allowed(Effect.WRITE, RESTORE)
 def restore_from_trash(bucket: str) -> Accepted:
-    fields = call().fields("since", "key", "prefix", "into", "overwrite", "earlier", "dry_run", "skip_denied")
+    fields = call().fields(
+        "since", "key", "prefix", "into", "overwrite", "earlier", "publish", "dry_run", "skip_denied"
+    )
     into = fields.need("into") if fields.text("into") is not None else bucket
     return _submit(jobs.Kind.RESTORE, bucket, "" if into == bucket else into, fields)
 

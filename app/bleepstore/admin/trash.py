@@ -26,10 +26,11 @@ from bleepstore.s3.access import denials
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.core.trash import entries, settings
+    from bleepstore.core.trash import entries, settings, successors
 else:
     entries = LazyModule("bleepstore.core.trash.entries")
     settings = LazyModule("bleepstore.core.trash.settings")
+    successors = LazyModule("bleepstore.core.trash.successors")
 
 bp = flask.Blueprint("trash", __name__)
 
@@ -74,8 +75,7 @@ def set_trash(bucket: str) -> dict[str, Any]:
 def list_trash_entries(bucket: str) -> dict[str, Any]:
     query, pair = call().query(*PAGED, "key", "prefix", "since"), _pair(bucket)
     selection = _selection(query)._replace(since_ms=query.past_ms("since", call().store.now_ms()) or 0)
-    if pair.bucket is not None:
-        denials.before_listing_trash(call().permissions.request, pair.bucket, selection.prefix)
+    _require_listing(pair, selection)
     found = entries.listed(call().store, pair, selection, Paging.of(query).limit)
     return {"entries": [_entry(pair, each) for each in found.entries], "next": _cursor(found)}
 
@@ -86,6 +86,7 @@ def empty_trash(bucket: str) -> dict[str, Any]:
     fields, pair, store = call().fields("key", "prefix", "before", "after", "dry_run"), _pair(bucket), call().store
     before_ms, is_dry_run = fields.past_ms("before", store.now_ms()), bool(fields.flag("dry_run"))
     selection = _selection(fields)._replace(before_ms=inf if before_ms is None else before_ms)
+    _require_listing(pair, selection)  # the cursor and the counts reveal keys
 
     def admit(chosen: Sequence[records.Kept]) -> None:
         if pair.bucket is not None:
@@ -116,6 +117,8 @@ def _set(pair: settings.Pair, fields: Fields) -> None:
         raise ValidationError("Only a trash that is on can have a limit on its size.")
     if keep_s is None:
         settings.turn_off(store, pair)
+        if pair.bucket is None and pair.trash is not None:
+            successors.forget(store, pair.trash)
         return
     if keep_s < (pair.keep_s or 0):
         call().permissions.require(EMPTY)
@@ -139,6 +142,11 @@ def _pair(name: str) -> settings.Pair:
 def _is_visible(pair: settings.Pair) -> bool:
     """The trash of a deleted bucket is root's alone, because the policy that guarded its objects is gone."""
     return pair.bucket is not None or (pair.trash is not None and call().permissions.is_root)
+
+
+def _require_listing(pair: settings.Pair, selection: entries.Selection) -> None:
+    if pair.bucket is not None:
+        denials.before_listing_trash(call().permissions.request, pair.bucket, selection.prefix)
 
 
 def _hides_entries(pair: settings.Pair) -> bool:
@@ -199,5 +207,6 @@ def _entry(pair: settings.Pair, kept: records.Kept) -> dict[str, Any]:
         "was_current": entry.was_current,
         "delete_marker": entry.is_delete_marker,
         "earlier_bucket": pair.bucket is not None and pair.bucket.created_ms != entry.bucket_created_ms,
+        "of_tenant": pair.trash is not None and kept.tenant_id(pair.trash) is not None,
         "id": row.version_id,
     }

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from bleepstore.domain import past_times
 from bleepstore.domain.config.names import TRASH, TRASH_HEADER, TRASH_OF, TRASH_SUFFIX
+from bleepstore.domain.quotas import ROOT_ID
 from bleepstore.domain.types import Bucket, Content, Version
 
 OFF: Final = "off"
@@ -65,9 +66,13 @@ class Entry(NamedTuple):
     owner_id: str
     was_current: bool
     is_delete_marker: bool
+    exposure: str = ""  # see core/trash/exposure.py; also empty if it is unknown
 
     def header(self) -> tuple[str, str]:
-        return TRASH_HEADER, _encode(self._asdict())
+        fields = self._asdict()
+        if not self.exposure:
+            del fields["exposure"]
+        return TRASH_HEADER, _encode(fields)
 
 
 class Kept(NamedTuple):
@@ -89,6 +94,15 @@ class Kept(NamedTuple):
     def rank(self) -> tuple[int, int]:
         """Orders the versions of a key, as `rank_of` does for those that the bucket still has."""
         return self.entry.modified_ms, self.entry.sequence
+
+    def tenant_id(self, trash: Bucket) -> str | None:
+        """Return the account other than root's that owned the version or its bucket, if there is one."""
+        record, entry = trash_in(trash), self.entry
+        if entry.owner_id != ROOT_ID:
+            return entry.owner_id
+        if record and record.created_ms == entry.bucket_created_ms and record.owner_id != ROOT_ID:
+            return record.owner_id
+        return None
 
     def is_of(self, version: Version | None) -> bool:
         """Return whether this is a copy of `version`. The id "null" is reused, and an import renumbers sequences."""
@@ -112,6 +126,11 @@ class Kept(NamedTuple):
 
 def rank_of(version: Version) -> tuple[int, int]:
     return version.modified_ms, version.sequence
+
+
+def account_of(user_id: str) -> str:
+    """Return the writer of the entries of a user's versions. Engines sum them under that id, which has no limits."""
+    return f"trash:{user_id}"
 
 
 def setting_of(bucket: Bucket) -> Setting | None:

@@ -21,6 +21,7 @@ from bleepstore.core.hooks import NodeUpgrades
 from bleepstore.core.lifecycle.rules import written_here_ms
 from bleepstore.core.lifecycle.transitions import schedule_restore_rechecks
 from bleepstore.core.store import Store
+from bleepstore.core.trash.exposure import would_publish
 from bleepstore.core.trash.settings import find_trash
 from bleepstore.domain.acl import Acl
 from bleepstore.domain.annotations import COUNT_MAX
@@ -47,7 +48,7 @@ from bleepstore.domain.types import (
     Version,
     VersionQuery,
 )
-from bleepstore.history import timeline
+from bleepstore.history import appends, timeline
 from bleepstore.history.jobs import EXAMPLES_MAX, Example, Job, Outcome, Progress
 from bleepstore.history.likeness import Likeness, is_same_object
 from bleepstore.history.rights import Rights
@@ -60,6 +61,7 @@ PAGE_ROWS: Final = 2_000
 WRITES_AT_ONCE: Final = 512  # limited, because clients' writes queue behind them
 INLINE_MAX_BYTES: Final = 2 << 20  # the inline data that a batch holds in memory at once
 ANNOTATED_AT_ONCE: Final = 16  # each may hold one annotation in memory
+_NEW_OUTCOMES: Final = (Outcome.PRIVATE, Outcome.APPENDED, Outcome.TABLE)  # earlier releases cannot read them
 
 
 class Outdated(Exception):
@@ -161,7 +163,23 @@ class Batch(ABC):
         is_exact = then.owner_id == owner_id and then.acl == acl and then.lock is None
         copy = then if is_exact else then._replace(owner_id=owner_id, acl=acl, lock=None)
         self.rights.require_copy(*self.as_checked(history, then, copy), self.likeness.is_annotated(copy))
+        if (
+            history.kept
+            and not self.job.order.publishes
+            and would_publish(history.kept.entry.exposure, self.target, copy)
+        ):
+            return Step(history, Outcome.PRIVATE)
         return Step(history, outcome, copy)
+
+    def if_appended(self, history: KeyHistory) -> Step | None:
+        """Return the step for a key whose state at the cut an append has replaced, or None for any other key."""
+        if history.later_null is None:
+            return None
+        size_bytes = appends.size_before_appends(self.store.metadata, self.source, history, self.cut)
+        if size_bytes is None:
+            return None
+        reason = f"It had only its first {size_bytes:,} bytes then." if size_bytes else "It was empty or absent then."
+        return Step(history, Outcome.APPENDED, reason=reason)
 
     def as_checked(self, history: KeyHistory, then: Version, copy: Version) -> tuple[Version, Version]:
         """Return the versions that the caller must be allowed to read and to write. An entry counts as its original."""
@@ -217,7 +235,7 @@ class Batch(ABC):
         counts = {
             outcome: len(steps),
             "late_replicas": sum(each.history.has_late_replica for each in steps),
-            "later_nulls": sum(each.history.has_later_null for each in steps),
+            "later_nulls": sum(each.history.later_null is not None for each in steps),
             "size_bytes": sum(copy.size_bytes for _, copy in copies),
             "inline_bytes": sum(copy.size_bytes for _, copy in copies if copy.content.is_inline),
         }
@@ -232,9 +250,12 @@ class Batch(ABC):
 
     def _step(self, history: KeyHistory) -> Step:
         try:
-            return self.decide(history)
+            step = self.decide(history)
         except AccessDenied as error:
             return Step(history, Outcome.DENIED, reason=error.message)
+        if step.outcome in _NEW_OUTCOMES:
+            require_upgraded_nodes(self.store)
+        return step
 
     def _require_source(self, found: Bucket) -> None:
         if found.id != self.source.id:

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from urllib.parse import unquote
 
 from bleepstore.core import lookup
 from bleepstore.core.buckets import object_lock
@@ -68,14 +69,26 @@ def gap_obstacles(store: Store, order: Order, source: Bucket) -> list[str]:
     return [f"{each} To go on regardless, add --accept-gaps." for each in found]
 
 
-def denials(order: Order, progress: Progress) -> list[str]:
-    example = next((each for each in progress.examples if each.outcome is Outcome.DENIED), None)
-    if example is None or order.skips_denied:
-        return []
-    return [
-        f"Access is denied to {progress.of(Outcome.DENIED):,} of the keys, such as {example.key!r}: {example.reason} "
-        "To leave them out, add --skip-denied."
-    ]
+def refusals(order: Order, progress: Progress) -> Iterator[str]:
+    """Yield the objections to the keys seen so far. They also stop a job that has begun to write."""
+    if (denied := progress.examples_of(Outcome.DENIED)) and not order.skips_denied:
+        yield (
+            f"Access is denied to {progress.of(Outcome.DENIED):,} of the keys, such as {denied[0].key!r}: "
+            f"{denied[0].reason} To leave them out, add --skip-denied."
+        )
+    if (appended := progress.examples_of(Outcome.APPENDED)) and not order.accepts_gaps:
+        names = _named([repr(each.key) for each in appended], progress.of(Outcome.APPENDED))
+        yield (
+            f"Clients have appended to {names} since that time. Without versioning, the earlier state is not kept. To "
+            f"leave these keys {'out' if order.kind is Kind.FORK else 'as they are'}, add --accept-gaps."
+        )
+    if pointers := progress.examples_of(Outcome.TABLE):
+        tables = [unquote(each.key.partition("/")[2].replace("/", ".").replace("~", "%")) for each in pointers]
+        yield (
+            f"The Iceberg tables and views {_named(tables, progress.of(Outcome.TABLE))} would not be frozen. They refer "
+            f"to the files in {order.bucket}, and break when those are purged or expire. To accept that, add "
+            "--accept-tables."
+        )
 
 
 def obstacles(batch: Batch, checked: Progress) -> Iterator[str]:
@@ -83,7 +96,7 @@ def obstacles(batch: Batch, checked: Progress) -> Iterator[str]:
     store = batch.store
     order = batch.job.order
     yield from gap_obstacles(store, order, batch.source)
-    yield from denials(order, checked)
+    yield from refusals(order, checked)
     if order.kind is Kind.RESTORE:
         yield from _against_restore(batch, checked)
     limited = {}
@@ -142,6 +155,10 @@ def warnings(batch: Batch, progress: Progress) -> Iterator[str]:
             yield f"New versions get the default retention: {lock.mode} until about {exact_time(lock.until_ms)[:10]}."
         for rule in (each for each in _expiring(order, source) if each.is_enabled and order.kind is Kind.REWIND):
             yield f"The rewind supersedes versions, so the lifecycle rule {rule.id!r} will delete more of the history."
+
+
+def _named(names: Sequence[str], count: int) -> str:
+    return ", ".join(names) + (f" and {count - len(names):,} more" if count > len(names) else "")
 
 
 def _kept_since_ms(store: Store, bucket: Bucket) -> int | None:

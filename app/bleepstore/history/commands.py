@@ -7,18 +7,18 @@ import time
 from contextlib import suppress
 from typing import Final
 
-from bleepstore.core.buckets.crud import check_new_name
+from bleepstore.core.buckets.crud import check_new_name, is_public
 from bleepstore.core.durable_jobs.rounds import Refused
 from bleepstore.core.store import Store
 from bleepstore.domain.config.forks import Fork, fork_of
-from bleepstore.domain.config.names import READ_ONLY
+from bleepstore.domain.config.names import READ_ONLY, TRASH
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import ConditionalRequestConflict, InvalidArgument
 from bleepstore.domain.names import check_key
 from bleepstore.domain.special_buckets.fork_rules import ForkRules
-from bleepstore.domain.types import Bucket
+from bleepstore.domain.types import Bucket, VersionQuery
 from bleepstore.history import checks, fork, jobs, restore
-from bleepstore.history.batches import require_upgraded_nodes
+from bleepstore.history.batches import Batch, require_upgraded_nodes
 from bleepstore.history.callers import Caller
 from bleepstore.history.jobs import Job, Kind, Order, State
 from bleepstore.history.rounds import batch_for
@@ -85,10 +85,10 @@ def _check(store: Store, job: Job) -> None:
         )
     if order.prefix:
         check_key(order.prefix)
-    if order.is_key:
-        require_upgraded_nodes(store)
     batch = batch_for(job, job.caller.request(store, job.id))
     batch.require_listing()
+    if _needs_this_release(batch):
+        require_upgraded_nodes(store)
     if order.kind is Kind.FORK:
         check_new_name(store, order.target)
         batch.rights.require_creation()
@@ -99,6 +99,19 @@ def _check(store: Store, job: Job) -> None:
         return
     if gaps := checks.gap_obstacles(store, order, batch.source):
         raise Refused(gaps[0])
+
+
+def _needs_this_release(batch: Batch) -> bool:
+    """Return whether an earlier node could not read the job's record, or would omit one of its safeguards."""
+    order, source = batch.job.order, batch.source
+    if order.is_key or order.publishes or order.accepts_tables:
+        return True
+    if order.kind is Kind.RESTORE:
+        return bool(order.target) or order.takes_earlier or is_public(batch.target)
+    if order.at_ms is not None and TRASH in source.documents:
+        return True
+    catalog = VersionQuery(source.name, fork.CATALOG, limit=1)
+    return order.is_read_only and bool(batch.store.metadata.list_versions(catalog).entries)
 
 
 def _require_fork(bucket: Bucket) -> Fork:

@@ -27,6 +27,7 @@ from bleepstore.history.rights import private_policy
 from bleepstore.history.timeline import Cut, KeyHistory
 from bleepstore.runtime import paced
 
+CATALOG: Final = ".iceberg/"  # `iceberg.names.ROOT`, whose package is in the same layer
 CLOCKS_APART_MAX_MS: Final = 60_000
 WHY_FROZEN: Final = "it is a frozen fork. An administrator can thaw it, unless it is unfinished"
 WHY_UNFINISHED: Final = "it is a fork that has not finished"
@@ -45,8 +46,12 @@ class ForkBatch(Batch):
         return Cut(self.job.began_ms, order.trusts_replicas, self.now_ms() + CLOCKS_APART_MAX_MS)
 
     def decide(self, history: KeyHistory) -> Step:
+        if appended := self.if_appended(history):
+            return appended
         if history.then is None:
             return Step(history, Outcome.UNCHANGED)
+        if self.job.order.is_read_only and not self.job.order.accepts_tables and is_pointer(history.key):
+            return Step(history, Outcome.TABLE)
         return self.copying(history, Outcome.COPIED, self.target.owner_id, None)
 
     def write(self, steps: Sequence[Step]) -> None:
@@ -69,6 +74,11 @@ class ForkBatch(Batch):
                 self.revised[copy.key] = step
                 return step.copy
         return super().substitute(copy, found)
+
+
+def is_pointer(key: str) -> bool:
+    """Return whether a key is that of an Iceberg table or view. It names files in the bucket that it was written to."""
+    return key.startswith(CATALOG) and key.rpartition("/")[2][:1] not in ("", ".")
 
 
 def planned(store: Store, job: Job, source: Bucket, creator: Principal) -> Bucket:

@@ -60,6 +60,9 @@ class Outcome(enum.StrEnum):
     WAS_DELETED = "was_deleted"  # it had a delete marker before it lost versions
     IN_HISTORY = "in_history"  # the bucket still has the wanted version, but as a noncurrent one
     EARLIER = "earlier"  # its entries are from an earlier bucket of the same name
+    PRIVATE = "private"  # its entry would become public, and may not have been
+    APPENDED = "appended"  # its state at the requested time is lost, because a client has appended to it
+    TABLE = "table"  # it is the pointer of an Iceberg table or view, which the caller has not accepted in a frozen fork
 
 
 COUNTS: Final = ("keys", *Outcome, "late_replicas", "narrowed_acls", "size_bytes", "inline_bytes")
@@ -82,6 +85,8 @@ class Order(NamedTuple):
     overwrites: bool = False
     takes_earlier: bool = False
     is_key: bool = False  # `prefix` is a whole key, so longer keys are left out
+    publishes: bool = False
+    accepts_tables: bool = False
 
     @property
     def keys_text(self) -> str:
@@ -124,6 +129,9 @@ class Progress(NamedTuple):
 
     def of(self, name: str) -> int:
         return self.counts.get(name, 0)
+
+    def examples_of(self, outcome: Outcome) -> list[Example]:
+        return [each for each in self.examples if each.outcome is outcome]
 
     def advanced(self, after: str, counts: Counter[str], seen: Sequence[Example] = ()) -> Progress:
         examples = list(self.examples)

@@ -21,6 +21,7 @@ from bleepstore.domain.config import public_access
 from bleepstore.domain.config.names import RECOVERED, TRASH
 from bleepstore.domain.errors import AccessDenied, BucketAlreadyExists, BucketAlreadyOwnedByYou
 from bleepstore.domain.policy.private import root_only
+from bleepstore.domain.quotas import ROOT_ID
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.trash import RESTORE, Kept, Setting, rank_of, trash_in
 from bleepstore.domain.types import Bucket, Page, Version, Versioning
@@ -34,6 +35,7 @@ from bleepstore.metadata.base import LOOK_UPS_MAX
 from bleepstore.runtime import paced
 from bleepstore.s3.request import S3Request
 
+_ONLY_TO_TENANT: Final = "A tenant's entries go back only to that tenant, in a bucket with the name that they had."
 _BLOCKED: Final = public_access.dump(public_access.BLOCKS_ALL)
 
 
@@ -54,6 +56,9 @@ def scope_of(request: S3Request, job: Job) -> Scope:
     if pair.trash is None or not record:
         raise Refused(f"The bucket {pair.name} has nothing in a trash.{_hint_at_rewind(pair.bucket)}")
     source_ms = record.created_ms if pair.bucket is None else pair.bucket.created_ms
+    owner_id = record.owner_id if pair.bucket is None else pair.bucket.owner_id
+    if order.target and not order.takes_earlier and owner_id != ROOT_ID and _is_checked_root(request):
+        raise AccessDenied(f"{_ONLY_TO_TENANT} Leave out --into.")
     if target := find_bucket(metadata, order.target or order.bucket):
         return Scope(pair.trash.id, source_ms, target.created_ms, target.owner_id)
     if order.target or order.takes_earlier:
@@ -84,9 +89,10 @@ class RestoreBatch(Batch):
             _require_private(target)
         checked = without_policy(target) if scope.creates else target
         self._reads_as_root = is_root(request)
-        if self._reads_as_root:
-            # Root reads the trash anyway. It must also reach a tenant's bucket, because no tenant can run a job.
-            checked = replace(checked, owner_id=request.principal.id) if self._is_in_place else checked
+        self._guards_tenants = _is_checked_root(request)
+        if self._reads_as_root and self._is_in_place:
+            # Root must reach a tenant's bucket, because no tenant can run a job. `decide` guards a tenant's entries.
+            checked = replace(checked, owner_id=request.principal.id)
         self.rights = Rights(request, without_policy(pair.trash) if self._reads_as_root else self.source, checked)
 
     @property
@@ -124,6 +130,9 @@ class RestoreBatch(Batch):
                 return Step(history, Outcome.CONCURRENT)
         # An object's owner can read it, so only its own bucket gives it back to that owner.
         is_home = self._is_in_place and kept.entry.bucket_created_ms == self._scope.source_ms
+        tenant_id = kept.tenant_id(self.trash) if self._guards_tenants and not is_home else None
+        if tenant_id and (self.job.order.target or self.target.owner_id != tenant_id):
+            raise AccessDenied(_ONLY_TO_TENANT)
         outcome = Outcome.RESTORED if exists and not self._is_own(history) else Outcome.UNDELETED
         return self.copying(history, outcome, then.owner_id if is_home else self.target.owner_id, None)
 
@@ -228,6 +237,11 @@ def _create(store: Store, new: Bucket, policy: str, more: dict[str, str]) -> Non
     spec = crud.BucketSpec(new.name, new.owner_id, location, policy=policy, created_ms=new.created_ms)
     with suppress(BucketAlreadyOwnedByYou, BucketAlreadyExists):  # the caller checks whose it is
         crud.create_bucket(store, spec, more | {RECOVERED: "admin trash restore", public_access.DOCUMENT: _BLOCKED})
+
+
+def _is_checked_root(request: S3Request) -> bool:
+    """Other callers need the right to read each key in its bucket. Without authentication, there are no tenants."""
+    return request.enforces_access and request.principal.is_unrestricted_root
 
 
 def _require_root(request: S3Request) -> None:

@@ -25,6 +25,8 @@ class RewindBatch(Batch):
 
     def decide(self, history: KeyHistory) -> Step:
         newest = history.newest
+        if appended := self.if_appended(history):
+            return Step(history, Outcome.CONCURRENT) if newest and self.is_concurrent(newest) else appended
         then = history.then
         if newest is not None and self._is_own(newest):
             newest = history.previous or newest  # an earlier attempt wrote `newest`, so repeat its decision

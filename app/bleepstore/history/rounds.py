@@ -35,7 +35,7 @@ from bleepstore.s3.request import S3Request
 
 ATTEMPTS_MAX: Final = 50  # the attempts at a batch whose keys keep changing
 ERROR_MAX_CHARS: Final = 2_000
-_SKIPPED: Final = (Outcome.DENIED, Outcome.CONCURRENT)
+_SKIPPED: Final = (Outcome.DENIED, Outcome.CONCURRENT, Outcome.PRIVATE, Outcome.APPENDED)
 
 
 def batch_for(job: Job, request: S3Request, own: Bucket | None = None) -> Batch:
@@ -126,8 +126,8 @@ class HistoryRound(Round[Job]):
             self._record(state=State.WRITING, progress=Progress(), total=checked.of("keys"), warnings=warnings)
 
     def _write(self, request: S3Request, batch: Batch, steps: Sequence[Step], progress: Progress) -> None:
-        if denials := checks.denials(self.job.order, progress):
-            raise Refused(denials[0])
+        if refusal := next(checks.refusals(self.job.order, progress), None):
+            raise Refused(refusal)
         token = REQUEST.set(request)  # events name the caller
         try:
             batch.write(steps)
@@ -135,7 +135,7 @@ class HistoryRound(Round[Job]):
             REQUEST.reset(token)
         for history, outcome, _, reason in steps:
             if outcome in _SKIPPED or history.has_late_replica:
-                why = reason or (outcome.value if outcome is Outcome.CONCURRENT else "late replica")
+                why = reason or (outcome.value if outcome in _SKIPPED else "late replica")
                 log.warning("history.skipped", extra={"job": self.job.id, "key": history.key, "reason": why})
 
     def _own_bucket(self) -> tuple[Bucket, Fork]:

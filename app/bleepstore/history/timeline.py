@@ -46,7 +46,9 @@ class KeyHistory:
     kept: Kept | None = None  # the entry that `at_cut` comes from, if it is in the trash
     removed_ms: int = 0  # when the key last lost a version to the trash
     has_late_replica: bool = False  # a replica is dated before the cut, but arrived after it
-    has_later_null: bool = False  # a later write without versioning may have replaced the row at the cut
+    later_null: Version | None = (
+        None  # the first later write without versioning; it may have replaced the row at the cut
+    )
 
     @property
     def then(self) -> Version | None:
@@ -66,11 +68,14 @@ class KeyHistory:
         elif row.modified_ms <= cut.at_ms:
             self.has_late_replica = True
         elif row.version_id == NULL_VERSION:
-            self.has_later_null = True
+            self.later_null = row
 
     def add_lost(self, kept: Kept, cut: Cut) -> None:
         """Take one of the key's entries into account, after all its rows. The order of the entries does not matter."""
         self.removed_ms = max(self.removed_ms, kept.removed_ms)
+        is_later = kept.entry.version_id == NULL_VERSION and kept.entry.modified_ms > cut.at_ms
+        if is_later and (self.later_null is None or kept.entry.modified_ms <= self.later_null.modified_ms):
+            self.later_null = kept.as_it_was()
         if cut.had(kept) and not (self.kept is None and kept.is_of(self.at_cut)):
             best = self.kept.rank if self.kept else self.at_cut and rank_of(self.at_cut)
             if best is None or kept.rank > best:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import html
 import io
+import json
 import re
 import tarfile
 
@@ -172,6 +173,22 @@ def test_restore_keeps_its_options_from_preview_to_confirmation(site, root):
     _, page = run(root, "/bucket-job/confirm", id=job)
     assert (site.contents(bucket), "Overwritten" in page, "/undo" in page) == (expected, True, False)
     assert f"Restore {bucket}/team/ into {target}" in names(root.get("/bucket-jobs").text)
+
+
+@pytest.mark.full
+def test_previews_offer_to_publish_and_to_accept_tables(site, root):
+    bucket, fork = with_trash(site, {".env": b"x", ".iceberg/sales/orders": b"x"}), unique("fork")
+    delete(site, bucket, [".env"])
+    public = {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject", "Resource": f"arn:aws:s3:::{bucket}/*"}
+    site.s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [public]}))
+    for path, fields, option, text in (
+        ("/trash/restore", {}, "publish", "may have been private"),
+        ("/fork", {"new_bucket": fork, "read_only": "1"}, "accept_tables", "sales.orders would not be frozen"),
+    ):
+        job, page = run(root, at(bucket, path), **fields)
+        assert (re.findall(r"option=(\w+)", page), text in page, "/confirm" in page) == ([option], True, False)
+        run(root, "/bucket-job/confirm", id=run(root, "/bucket-job/preview", id=job, option=option, on="1")[0])
+    assert list(site.contents(fork)) == [".env", ".iceberg/sales/orders"]
 
 
 @pytest.mark.full

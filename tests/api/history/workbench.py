@@ -64,7 +64,7 @@ class Workbench:
         self.store = store_of(metadata, MemoryStorage(), lambda: self.now_ms, Limits(inline_max_bytes=INLINE_MAX_BYTES))
         self.store.storage.open()
         self.rows_only = replace(self.store, storage=None, identities=identities)
-        self.bucket = ""
+        self.bucket, self.owner_id = "", OWNER
 
     def tick(self):
         self.now_ms += TICK_MS
@@ -75,7 +75,7 @@ class Workbench:
 
     def create(self, name=None, is_versioned=True):
         self.bucket = name or self.name()
-        create_bucket(self.store, BucketSpec(self.bucket, OWNER))
+        create_bucket(self.store, BucketSpec(self.bucket, self.owner_id))
         if is_versioned:
             self.set_versioning(Versioning.ENABLED)
 
@@ -89,7 +89,7 @@ class Workbench:
 
     def put(self, key, body):
         self.tick()
-        new = write.NewObject(self.bucket, key, OWNER)
+        new = write.NewObject(self.bucket, key, self.owner_id)
         return write.put_object(self.store, new, BytesPayload(body), None).published.version_id
 
     def upload(self, key, body):
@@ -134,7 +134,9 @@ class Workbench:
         if kind is Kind.FORK:
             fields.setdefault("target", self.name())
         self.tick()
-        request = Caller("root", ROOT_ID if kind is Kind.RESTORE else OWNER).request(store or self.rows_only, "request")
+        request = Caller("root", ROOT_ID if kind is Kind.RESTORE else self.owner_id).request(
+            store or self.rows_only, "request"
+        )
         return commands.submit(request, Order(kind, **{"bucket": self.bucket} | fields))
 
     def finish(self, job, store=None):

@@ -12,6 +12,7 @@ import pytest
 
 from bleepstore.core.trash.entries import EMPTIED_MAX
 from tests.api.admin.api import Admin, operations
+from tests.api.admin.callers import allow, text as policy_text
 from tests.api.admin.conftest import TOKEN
 from tests.api.history.scene import moment, serving
 from tests.support.bucket_jobs import BucketJobs
@@ -94,6 +95,29 @@ def test_a_key_leaves_out_longer_keys(server, s3, bucket, trash):
     assert trash("empty", bucket, "--key", "a.p") == (f"0 entries with 0 B removed from the trash of {bucket}.\n", "")
     assert "under this key" in trash("empty", bucket, "--key", "a.pdf")[1]
     assert json.loads(trash("list", bucket, "--json")[0])["key"] == "a.pdf.sig"
+
+
+@pytest.mark.full
+def test_a_restore_names_what_was_private_and_publishes_it_on_request(s3, bucket, trash, damaged):
+    s3.put_bucket_policy(
+        Bucket=bucket, Policy=policy_text(allow("s3:GetObject", f"arn:aws:s3:::{bucket}/*", Principal="*"))
+    )
+    out, _ = trash("restore", bucket)
+    assert re.search(r"2 keys skipped, because the public .*\n.*deleted\n  other\n(?s:.*)add --publish", out), out
+    trash("restore", bucket, "--key", "other", "--publish")
+    assert_serves(s3, bucket, BAD | {"other": b"good"})
+
+
+@pytest.mark.full
+def test_a_bucket_that_is_made_anew_has_its_trash_on_until_root_ends_that(s3, bucket, trash):
+    trash("set", bucket, "--keep", "1w", "--max-size", "1KiB")
+    s3.delete_bucket(Bucket=bucket)
+    s3.create_bucket(Bucket=bucket)
+    assert re.search("state +on\nkeep +7d(?s:.*)1 KiB", trash("status", bucket)[0])
+    s3.delete_bucket(Bucket=bucket)
+    trash("set", bucket, "--keep", "off")
+    s3.create_bucket(Bucket=bucket)
+    assert re.search("state +off", trash("status", bucket)[0])
 
 
 @pytest.mark.full

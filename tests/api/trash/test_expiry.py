@@ -5,7 +5,7 @@ import pytest
 from bleepstore.core.clock.moment import Moment
 from bleepstore.core.lifecycle.worker import LifecycleRunner
 from bleepstore.core.mode import DELETES_SUSPENDED
-from bleepstore.core.trash import entries, expiry, settings
+from bleepstore.core.trash import entries, expiry, settings, successors
 from bleepstore.domain.config.names import TRASH
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.trash import Setting
@@ -57,6 +57,7 @@ def test_an_entry_from_a_clock_that_was_ahead_holds_up_no_other_and_expires_too(
 def test_the_trash_of_a_deleted_bucket_goes_with_its_last_entry(bench):
     due_ms = lose(bench, "k") + KEEP_MS
     bench.destroy()
+    successors.forget(bench.store, bench.pair.trash)
     assert left_at(bench, due_ms - 1) == ["k"]
     for _ in range(2):
         run_worker(bench, due_ms)

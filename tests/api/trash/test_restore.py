@@ -18,6 +18,12 @@ def bodies(bench, bucket=None):
     return {key: each.body for key, each in bench.objects(bucket).items()}
 
 
+def as_root(bench):
+    """A tenant's entries cannot go into another bucket."""
+    bench.owner_id = ROOT_ID
+    bench.create(is_versioned=False)
+
+
 def failure(bench, **fields):
     return bench.finish(bench.submit(Kind.RESTORE, **fields)).error
 
@@ -97,6 +103,7 @@ def test_a_deleted_bucket_returns_as_the_same_one_and_private(bench):
 
 
 def test_the_entries_of_an_earlier_bucket_come_back_only_on_request(bench):
+    as_root(bench)
     bench.put("k", b"earlier")
     bench.destroy()
     bench.create(bench.bucket, is_versioned=False)
@@ -120,6 +127,7 @@ def test_a_restore_that_finds_nothing_says_so_and_creates_no_bucket(bench):
 
 
 def test_a_trash_is_neither_source_nor_target_of_a_job(bench):
+    as_root(bench)
     bench.put("k", b"x")
     bench.delete("k")
     trash = trash_name(bench.bucket)
@@ -155,6 +163,7 @@ def test_it_overwrites_nothing_that_would_be_lost(bench):
 
 @pytest.mark.parametrize("depth", [1, 3, 7])  # a page has three rows
 def test_one_key_is_listed_restored_forked_and_rewound_without_longer_ones(bench, depth):
+    as_root(bench)
     for key in ("j", "k", "k.sig", "k/inner"):
         bench.put(key, b"good")
     at_ms, one = bench.tick(), {"prefix": "k", "is_key": True}

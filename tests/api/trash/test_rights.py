@@ -7,7 +7,7 @@ from tests.api.history.scene import CARL, error_of, serving
 from tests.api.trash.scene import TrashScene
 from tests.support.servers import boto_client
 
-pytestmark = pytest.mark.full
+pytestmark = pytest.mark.ci
 
 S3, ALL = allow("s3:*"), allow("*")
 
@@ -99,12 +99,60 @@ def test_a_shorter_time_needs_the_right_to_empty_even_after_off(scene):
 
 
 def test_a_deny_holds_for_listing_and_emptying(scene):
-    user = scene.root.user(ALL, deny("s3:ListBucket"), deny("s3:DeleteObject", f"{scene.arn}/secret"))
-    assert scene.ask("GET", "/entries", user).status == 403
+    user = scene.root.user(ALL, deny("s3:DeleteObject", f"{scene.arn}/secret"))
+    for action in ("s3:ListBucket", "s3:ListBucketVersions"):
+        assert scene.ask("GET", "/entries", scene.root.user(ALL, deny(action))).status == 403
     assert scene.ask("PUT", "", user, keep="1h").status == 403
     assert scene.ask("POST", "/empty", user).status == 403
     assert done(scene.ask("POST", "/empty", user, prefix="open")).json["entries"] == 1
     assert [each["key"] for each in scene.entries()] == ["secret"]
+
+
+def test_entries_are_shown_and_counted_only_where_the_caller_may_list(scene):
+    admin = allow("admin:*")
+    narrow = scene.root.user(admin, allow("s3:ListBucket", Condition={"StringLike": {"s3:prefix": "op*"}}))
+    for user in (scene.root.user(admin), narrow):
+        for query in ("", "?key=secret", "?prefix=s"):
+            assert "s3:ListBucket" in scene.ask("GET", f"/entries{query}", user).json["message"]
+        assert scene.ask("POST", "/empty", user, prefix="s", dry_run=True).status == 403
+    for query in ("key=open", "prefix=op"):
+        assert [each["key"] for each in done(scene.ask("GET", f"/entries?{query}", narrow)).json["entries"]] == ["open"]
+    tenants = _with_loss(scene.server, _carl(scene.server))
+    assert tenants.ask("GET", "/entries", scene.root.user(ALL)).status == 403
+    assert [each["of_tenant"] for each in tenants.entries()] == [True]
+
+
+@pytest.mark.parametrize("owner", ["bucket", "object"])
+def test_root_gets_nothing_of_a_tenants_entry(server, owner):
+    carl, root = _carl(server), server.client()
+    scene, mine = TrashScene(server, carl if owner == "bucket" else None), TrashScene(server)
+    if owner == "object":
+        root.put_bucket_acl(Bucket=scene.bucket, GrantWrite=f"id={carl.list_buckets()['Owner']['ID']}")
+    carl.put_object(Bucket=scene.bucket, Key="k", Body=b"cards", Tagging="a=hidden", Metadata={"b": "hidden"})
+    carl.delete_object(Bucket=scene.bucket, Key="k")
+    version_id = scene.entries()[0]["id"]
+    for caller in (scene.root, scene.root.key("root")):
+        for query in ("", f"?versionId={version_id}", "?tagging", "?acl"):
+            assert caller.s3("GET", f"/{scene.trash}/k{query}").status == 403
+    assert b"hidden" not in done(scene.root.s3("GET", f"/{scene.trash}?versions&metadata=true")).body
+    assert "AccessDenied" in error_of(root.copy_object, Bucket=mine.bucket, Key="k", CopySource=f"{scene.trash}/k")
+    for into in (new_name(), mine.bucket):
+        for earlier in (False, True):
+            assert "only to that tenant" in scene.attempt(into=into, earlier=earlier)["error"]
+    scene.s3.delete_bucket(Bucket=scene.bucket)
+    assert "only to that tenant" in scene.attempt(earlier=True)["error"]
+    root.create_bucket(Bucket=scene.bucket)
+    assert "only to that tenant" in scene.attempt(earlier=True)["error"]
+    assert scene.root.s3("GET", f"/{scene.trash}/k").status == 403
+
+
+def test_a_tenant_that_has_made_its_bucket_anew_gets_the_earlier_entries(server):
+    scene = _with_loss(server, _carl(server))
+    scene.s3.delete_bucket(Bucket=scene.bucket)
+    scene.s3.create_bucket(Bucket=scene.bucket)
+    scene.restore(earlier=True)
+    assert scene.contents() == {"k": b"lost"}
+    assert scene.root.s3("GET", f"/{scene.bucket}/k").status == 403
 
 
 @pytest.mark.parametrize("where", ["identity", "bucket"])
@@ -164,7 +212,7 @@ def test_a_deleted_buckets_entries_are_roots_alone(scene):
 
 
 def test_root_gives_a_tenant_its_bucket_back(server):
-    scene = TrashScene(server, boto_client(server.endpoint, CARL["access_key"], CARL["secret_key"]))
+    scene = TrashScene(server, _carl(server))
     scene.lose("first", "second")
     scene.restore(prefix="first")
     assert scene.contents() == {"first": b"lost"}
@@ -176,7 +224,11 @@ def test_root_gives_a_tenant_its_bucket_back(server):
     assert scene.contents() == {"first": b"lost", "second": b"lost"}
 
 
-def _with_loss(server):
-    scene = TrashScene(server)
+def _carl(server):
+    return boto_client(server.endpoint, CARL["access_key"], CARL["secret_key"])
+
+
+def _with_loss(server, s3=None):
+    scene = TrashScene(server, s3)
     scene.lose("k")
     return scene

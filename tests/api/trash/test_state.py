@@ -8,6 +8,7 @@ from bleepstore.admin.state_file import catalogue, plan
 from bleepstore.admin.state_file.order import Order, Phase
 from bleepstore.admin.state_file.steps import steps_of
 from bleepstore.config.state_file.schema import Invalid, conformed
+from bleepstore.core.buckets import crud
 from tests.api.admin.callers import allow
 from tests.api.history.scene import Scene
 from tests.support.commands import administered, command
@@ -57,6 +58,14 @@ def test_a_trash_is_strengthened_first_and_weakened_last(space, value, stored, p
     assert apply(space, entry) == planned
     assert trashes(space) == {"photos": stored}
     assert apply(space, entry) == plan.Result()
+
+
+@pytest.mark.parametrize(("entry", "stored"), [({}, WEEK), ({"trash": "off"}, None)])
+def test_a_bucket_that_is_declared_again_inherits_its_trash_unless_the_file_says_otherwise(space, entry, stored):
+    crud.delete_bucket(space.store, "photos")
+    planned = apply(space, {"name": "photos"} | entry, is_dry=True)
+    assert apply(space, {"name": "photos"} | entry) == planned
+    assert trashes(space) == {"photos": stored}
 
 
 def test_a_wrong_value_changes_nothing(space):

@@ -332,7 +332,7 @@ def by_policy(
     if verdict is model.Verdict.DENIED:
         return False
     if verdict is model.Verdict.SILENT:
-        return None
+        return False if version is not None and rules_of(bucket).withholds(version) else None
     if ACTIONS.get(action) in OBJECT_REQUIREMENTS:
         # A bucket policy cannot grant access to objects that the bucket owner does not own.
         return None if version is None or not (is_enforced(bucket) or version.owner_id == bucket.owner_id) else True

@@ -24,7 +24,8 @@ FLAGS: Final = {
     "skip_denied": "skip the keys to which a policy denies you access",
     "trust_replica_times": "date replicas by the time that their sender gave them, not by their arrival",
 }
-_FIELDS: Final = ("target", "time", "key", "prefix", "delete", "read_only", *FLAGS)
+PUBLISH: Final = {"publish": "also bring back from the trash what would be public now, but may not have been before"}
+_FIELDS: Final = ("target", "time", "key", "prefix", "delete", "read_only", "accept_tables", *PUBLISH, *FLAGS)
 
 
 def add_history(add: Add) -> None:
@@ -50,6 +51,8 @@ def add_history(add: Add) -> None:
         "--at", dest="time", type=past_time, help=f"the point to copy: {past_times.EXPECTED}; default: now"
     )
     fork.add_argument("--read-only", action="store_true", help="keep the fork read-only until `admin buckets thaw`")
+    add_flags(fork, {"accept_tables": "freeze it although its Iceberg tables still refer to the source's files"})
+    add_flags(rewind, PUBLISH)
     for parser in (rewind, fork):
         add_keys(parser)
         add_flags(parser, FLAGS)

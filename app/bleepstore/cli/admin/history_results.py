@@ -26,14 +26,19 @@ _OTHERS: Final = {
     "was_deleted": "left deleted, because a delete marker came before the loss",
     "in_history": "skipped, because the bucket still has that version as an old one",
     "earlier": "left out, because an earlier bucket of this name lost them",
+    "private": "skipped, because the public could read what may have been private",
+    "appended": "left alone, because an append has replaced the state of that time",
+    "table": "of Iceberg's catalogue, which would still refer to the source",
     "unchanged": "unchanged",
 }
+_REPEATED_FLAGS: Final = ("overwrite", "earlier", "publish", "skip_denied")
 _REMEDIES: Final = {
     "exists": "To replace the objects that are there by now, add --overwrite.",
     "was_deleted": "To bring back a key that is left deleted, give a --since between its last write and its delete "
     "marker. `bleepstore admin trash list --json` shows both times as modified.",
     "in_history": "To make the old versions current again, use `bleepstore admin buckets rewind`.",
     "earlier": "To include the entries of earlier buckets, add --earlier.",
+    "private": "To bring back a skipped key for everybody to read, name it with --key or --prefix, and add --publish.",
 }
 
 
@@ -95,6 +100,8 @@ def _after_rewind(job: Report, command: CommandLine) -> Iterator[str]:
     counts = job["counts"]
     if counts["kept"] and not job["delete"]:
         yield "To delete the kept keys too, add --delete."
+    if counts.get("private"):
+        yield _REMEDIES["private"]
     if job["state"] != "done":
         yield f"The bucket may be partly rewound. To complete the rewind, run it again with --to {job['time']}."
     elif not any(counts[each] for each in _CHANGES):
@@ -112,7 +119,7 @@ def _after_rewind(job: Report, command: CommandLine) -> Iterator[str]:
 
 def _after_restore(job: Report, command: CommandLine) -> Iterator[str]:
     counts, target, is_done = job["counts"], job["target"] or job["bucket"], job["state"] == "done"
-    yield from (text for outcome, text in _REMEDIES.items() if counts[outcome] and not job["obstacles"])
+    yield from (text for outcome, text in _REMEDIES.items() if counts.get(outcome) and not job["obstacles"])
     if job["total"] is None:
         if job["creates_bucket"] and not job["obstacles"]:
             yield f"The bucket {target} would be created."
@@ -129,6 +136,6 @@ def _after_restore(job: Report, command: CommandLine) -> Iterator[str]:
     if not is_done:
         values = {"since": job["time"], "key": job.get("key"), "prefix": job["prefix"], "into": job["target"]}
         flags = [f"--{name}={value}" for name, value in values.items() if value]
-        flags += [f"--{name.replace('_', '-')}" for name in ("overwrite", "earlier", "skip_denied") if job[name]]
+        flags += [f"--{name.replace('_', '-')}" for name in _REPEATED_FLAGS if job.get(name)]
         yield "Some keys may have been restored. To restore the others, run:"
         yield f"  {command('trash', 'restore', job['bucket'], *flags)}"

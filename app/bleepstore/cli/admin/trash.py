@@ -29,6 +29,7 @@ _ENTRY_COLUMNS: Final = ("removed", "size_bytes", "cause", "user", "access_key",
 _RESTORE_FLAGS: Final = {
     "overwrite": "also replace the keys that have another object by now",
     "earlier": "also take the entries of deleted buckets that had the same name; only root may do this",
+    **history.PUBLISH,
     "dry_run": history.FLAGS["dry_run"],
     "skip_denied": history.FLAGS["skip_denied"],
 }

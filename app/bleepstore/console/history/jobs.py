@@ -17,9 +17,9 @@ POLL_S: Final = 1
 
 _COMMON: Final = ("time", "key", "prefix", "accept_gaps", "skip_denied", "trust_replica_times")
 _FIELDS: Final = {
-    "rewind": (*_COMMON, "delete"),
-    "fork": (*_COMMON, "target", "read_only"),
-    "restore": ("time", "key", "prefix", "target", "overwrite", "earlier", "skip_denied"),
+    "rewind": (*_COMMON, "delete", "publish"),
+    "fork": (*_COMMON, "target", "read_only", "accept_tables"),
+    "restore": ("time", "key", "prefix", "target", "overwrite", "earlier", "publish", "skip_denied"),
 }
 _RESTORE_NAMES: Final = {"time": "since", "target": "into"}  # a restore's request has other names than its record
 

@@ -60,8 +60,9 @@ from bleepstore.util.frozen import frozen_dataclass
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.core.trash import settings as trash
+    from bleepstore.core.trash import settings as trash, successors
 else:
+    successors = LazyModule("bleepstore.core.trash.successors")
     trash = LazyModule("bleepstore.core.trash.settings")
 
 TAGGING_DOCUMENT = "tagging"
@@ -139,7 +140,7 @@ def create_bucket(store: Store, spec: BucketSpec, more: Mapping[str, str] | None
     if backend is not None:
         documents[placement.DOCUMENT] = placement.document(backend)
     documents |= for_new_bucket(store, documents)
-    documents |= _default_trash(store, spec.name, documents)
+    documents |= _default_trash(store, spec, documents)
     versioning = Versioning.ENABLED if spec.has_object_lock else Versioning.UNVERSIONED
     new = NewBucket(
         name=spec.name, owner_id=spec.owner_id, region=region, created_ms=spec.created_ms or store.now_ms(),
@@ -167,9 +168,17 @@ def check_new_name(store: Store, name: str) -> None:
     check_bucket_name(name)
 
 
-def _default_trash(store: Store, name: str, documents: Mapping[str, str]) -> dict[str, str]:
+def _default_trash(store: Store, spec: BucketSpec, documents: Mapping[str, str]) -> dict[str, str]:
+    if documents.keys() & {ORIGIN, TRASH}:
+        return {}
+    if _has_trashes(store) and (inherited := successors.setting_for(store, spec.name, spec.owner_id)):
+        return {TRASH: inherited.dump()}
     keep_s = store.features[DefaultTrash].keep_s
-    return {} if keep_s is None or documents.keys() & {ORIGIN, TRASH} else trash.for_new_bucket(store, name, keep_s)
+    return {} if keep_s is None else trash.for_new_bucket(store, spec.name, keep_s)
+
+
+def _has_trashes(store: Store) -> bool:
+    return bool(store.metadata.configured(TRASH_OF, "", 1))
 
 
 def _documents(spec: BucketSpec) -> dict[str, str]:
@@ -232,6 +241,9 @@ def delete_for_client(store: Store, bucket: Bucket) -> None:
 def delete_bucket(store: Store, name: str) -> None:
     """Delete an empty bucket. Raises: NoSuchBucket, BucketNotEmpty (old versions and delete markers count too)."""
     metadata = store.metadata
+    bucket = metadata.bucket(name)
+    if TRASH in bucket.documents or _has_trashes(store):
+        successors.before_deleting(store, bucket, store.features[DefaultTrash].keep_s)
     # They are read first, so that those of a new bucket with the same name are safe.
     owned = properties.of_bucket(metadata, name)
     metadata.delete_bucket(name, op_id(store, name), store.now_ms())

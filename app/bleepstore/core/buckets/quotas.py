@@ -105,10 +105,10 @@ def require_room_for_upload(store: Store, bucket: Bucket, user_id: str | None) -
 def _limited(store: Store, bucket: Bucket, user_id: str | None) -> Iterator[str | None]:
     """Yield None if the bucket has a limit on bytes, and then `user_id` if that user has one.
 
-    Raises: QuotaExceeded if the bucket's trash is too large.
+    Raises: QuotaExceeded if the bucket's trash, or the user's share of all trashes, is too large.
     """
     if TRASH in bucket.documents:
-        trash.require_room(store, bucket)
+        trash.require_room(store, bucket, user_id)
     if quotas.limits_of(bucket).max_bytes is not None:
         yield None
     if user_id is not None and store.metadata.user_limits(user_id).max_bytes is not None:

@@ -18,11 +18,13 @@ from typing import Final, NamedTuple
 from bleepstore import runtime
 from bleepstore.config.model import Config
 from bleepstore.core.feed.describe import REQUEST, op_id
+from bleepstore.core.hooks import NodeUpgrades
 from bleepstore.core.lifecycle.rules import written_here_ms
 from bleepstore.core.lookup import refuse_read_only
 from bleepstore.core.store import Store
 from bleepstore.core.trash import settings
 from bleepstore.core.trash.entries import remove_rows
+from bleepstore.core.trash.exposure import exposure_of
 from bleepstore.domain.appends import Append
 from bleepstore.domain.config.names import READ_ONLY, TRASH, TRASH_HEADER
 from bleepstore.domain.errors import (
@@ -34,9 +36,9 @@ from bleepstore.domain.errors import (
     SlowDown,
 )
 from bleepstore.domain.names import new_version_id
-from bleepstore.domain.quotas import ROOT_ID
+from bleepstore.domain.quotas import ROOT_ID, counted
 from bleepstore.domain.renames import Rename
-from bleepstore.domain.trash import Entry, setting_of
+from bleepstore.domain.trash import Entry, account_of, setting_of
 from bleepstore.domain.types import (
     ANY_SEQUENCE,
     NULL_VERSION,
@@ -75,6 +77,7 @@ class Change(NamedTuple):
     is_repeatable: bool = True  # false if its caller must decide again after a conflict
     spares_current: bool = False  # an append keeps the current object's bytes
     is_replica: bool = False
+    moves: bool = False  # the source of a rename, whose bytes go on counting for their writer under the new key
 
 
 class Plan(NamedTuple):
@@ -131,14 +134,14 @@ class Trashing:
         )
 
     def append(self, append: Append, op_id: str) -> Published:
-        settings.require_room(self._store, self._bucket)
+        settings.require_room(self._store, self._bucket, counted(append.writer, self._bucket.owner_id))
         change = Change(append.key, append.created_ms, append.condition, spares_current=True)
         return self._together([change], lambda guards: self._metadata.append(append._replace(guard=guards[0]), op_id))
 
     def rename(self, renames: Sequence[Rename], op_id: str) -> Sequence[Published]:
         """`Rename.seen` guards each source, and the target's guard the bucket's versioning."""
         targets = [Change(each.key, each.created_ms, each.condition) for each in renames]
-        sources = [Change(each.source, each.created_ms, each.source_condition) for each in renames]
+        sources = [Change(each.source, each.created_ms, each.source_condition, moves=True) for each in renames]
         return self._together(
             targets + sources,
             lambda guards: self._metadata.rename(
@@ -164,7 +167,7 @@ class Trashing:
         self, new: NewVersion, condition: Condition | None, commit: Callable[[NewVersion], Published]
     ) -> Published:
         if new.guard is None and not new.is_delete_marker:
-            settings.require_room(self._store, self._bucket)
+            settings.require_room(self._store, self._bucket, counted(new.writer, new.owner_id))
         if new.replaces is not None:
             change = Change(new.key, new.replaces.now_ms, condition, NULL_VERSION, is_replica=True)
         elif new.is_replica:
@@ -269,14 +272,14 @@ class Trashing:
         """Publish an entry for each doomed version. Return its row or its error, or None if a change needs none."""
         # A request may name a version twice. One whose bytes are only in a former origin has nothing to keep (I19).
         doomed = {
-            row.sequence: (row, change.at_ms)
+            row.sequence: (row, change)
             for change, (_, row, _) in zip(changes, plans, strict=True)
             if row is not None and not row.content.origin_ref
         }
         kept = self._publish_entries(list(doomed.values())) if doomed else {}
         return [None if row is None else kept.get(row.sequence) for _, row, _ in plans]
 
-    def _publish_entries(self, doomed: Sequence[tuple[Version, int]]) -> dict[int, Version | S3Error]:
+    def _publish_entries(self, doomed: Sequence[tuple[Version, Change]]) -> dict[int, Version | S3Error]:
         """Return the outcomes by the sequence numbers of the doomed versions."""
         metadata, setting = self._metadata, setting_of(self._bucket)
         assert setting is not None
@@ -284,7 +287,7 @@ class Trashing:
             trash = settings.trash_for(self._store, self._bucket, setting)
         except SlowDown as error:
             raise _unkept(error) from error
-        rows = {old.sequence: self._entry(trash, old, at_ms) for old, at_ms in runtime.paced(doomed)}
+        rows = {old.sequence: self._entry(trash, old, change) for old, change in runtime.paced(doomed)}
         outcomes: dict[int, Published | S3Error] = {}
         for old in metadata.possibly_annotated([old for old, _ in doomed]):
             if metadata.annotations(old, "", "", 1):
@@ -296,21 +299,26 @@ class Trashing:
             outcomes |= zip(rows, metadata.publish_each(list(rows.values())), strict=True)
         return {old.sequence: _row_of(trash, old, outcomes[old.sequence]) for old, _ in doomed}
 
-    def _entry(self, trash: Bucket, old: Version, at_ms: int) -> tuple[NewVersion, str]:
+    def _entry(self, trash: Bucket, old: Version, change: Change) -> tuple[NewVersion, str]:
         """Return the arguments with which to publish a version's entry."""
+        exposure = "" if old.is_delete_marker else exposure_of(self._bucket, old)
+        if exposure and not self._store.features[NodeUpgrades].know_trash_rules():
+            exposure = ""
+        user_id = None if change.moves else counted(old.writer, old.owner_id)
         entry = Entry(
             *self._caller, self._bucket.created_ms, old.version_id, old.sequence, old.modified_ms, written_here_ms(old),
-            old.owner_id, old.is_current, old.is_delete_marker,
+            old.owner_id, old.is_current, old.is_delete_marker, exposure,
         )  # fmt: skip
         headers = (*(each for each in old.attributes.headers if each[0] != TRASH_HEADER), entry.header())
         # The time equals that of the version which replaces this one, so that the key's history has no overlap.
-        removed_ms = max(at_ms, min(old.modified_ms, self._store.now_ms()))
+        removed_ms = max(change.at_ms, min(old.modified_ms, self._store.now_ms()))
         new = NewVersion(
             bucket=trash.name, key=old.key, version_id=new_version_id(), owner_id=ROOT_ID, created_ms=removed_ms,
             size_bytes=old.size_bytes, etag=old.etag or _EMPTY_ETAG,
             content=_EMPTY if old.is_delete_marker else old.content,
             attributes=old.attributes._replace(headers=headers, replication=""), tags=old.tags, checksum=old.checksum,
             encryption=old.encryption, guard=Guard(trash.id, trash.generation, ANY_SEQUENCE), modified_ms=removed_ms,
+            writer=user_id and account_of(user_id),
         )  # fmt: skip
         return new, op_id(self._store, trash, old.key, operation=TRASH)
 

@@ -11,7 +11,7 @@ from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS
 from bleepstore.core.lifecycle.rules import LifecycleReport
 from bleepstore.core.lookup import find_bucket
 from bleepstore.core.store import Store
-from bleepstore.core.trash import entries
+from bleepstore.core.trash import entries, successors
 from bleepstore.core.trash.settings import Pair
 from bleepstore.domain.config.names import TRASH
 from bleepstore.domain.errors import BucketNotEmpty
@@ -63,7 +63,9 @@ def expire(store: Store, trash: Bucket, date_ms: int, cursor: int, report: Lifec
 
 
 def _delete_unless_on(store: Store, trash: Bucket, name: str) -> None:
-    if Pair(name, find_bucket(store.metadata, name), trash).setting is None:
+    bucket = find_bucket(store.metadata, name)
+    trash = store.metadata.bucket(trash.name)  # read second, because DeleteBucket records a successor first
+    if Pair(name, bucket, trash).setting is None and not successors.are_awaited(trash, bucket):
         with suppress(BucketNotEmpty):
             store.metadata.delete_bucket(trash.name, op_id(store, trash, operation=TRASH), store.now_ms())
 

@@ -26,11 +26,12 @@ from bleepstore.domain.errors import (
     NoSuchBucket,
     QuotaExceeded,
     ServiceUnavailable,
+    UserQuotaExceeded,
 )
 from bleepstore.domain.names import new_op_id
 from bleepstore.domain.policy.private import root_only
 from bleepstore.domain.special_buckets import rules_of
-from bleepstore.domain.trash import Setting, Trash, setting_of, trash_in, trash_name
+from bleepstore.domain.trash import Setting, Trash, account_of, setting_of, trash_in, trash_name
 from bleepstore.domain.types import Bucket, NewBucket, Versioning
 from bleepstore.metadata.base import MetadataStore, attempts_at
 from bleepstore.util.sizes import binary_size
@@ -144,8 +145,11 @@ def max_bytes_of(bucket: Bucket) -> int | None:
     return quotas.limits_of(bucket).max_bytes if setting.max_bytes is None else setting.max_bytes
 
 
-def require_room(store: Store, bucket: Bucket) -> None:
-    """Refuse an upload while the bucket's trash is too large. Raises: QuotaExceeded."""
+def require_room(store: Store, bucket: Bucket, user_id: str | None) -> None:
+    """Refuse an upload while the bucket's trash, or the user's share of all trashes, is too large.
+
+    Raises: QuotaExceeded.
+    """
     max_bytes = max_bytes_of(bucket)
     trash = None if max_bytes is None else find_trash(store.metadata, bucket.name)
     if max_bytes is not None and trash is not None and store.metadata.bucket_quota(trash).size_bytes > max_bytes:
@@ -153,6 +157,14 @@ def require_room(store: Store, bucket: Bucket) -> None:
             f"The bucket's trash holds more than {binary_size(max_bytes)}. Uploads are refused until entries expire, "
             "or an administrator runs `bleepstore admin trash empty` or raises the limit."
         )
+    if user_id is not None and (max_bytes := store.metadata.user_limits(user_id).max_bytes) is not None:
+        size_bytes = store.metadata.user_quota(account_of(user_id)).size_bytes
+        if size_bytes > max_bytes:
+            raise UserQuotaExceeded(
+                f"The trash holds {binary_size(size_bytes)} that this user has written, which exceeds the user's quota "
+                f"of {binary_size(max_bytes)}. Uploads are refused until entries expire, or an administrator runs "
+                "`bleepstore admin trash empty` or raises the quota."
+            )
 
 
 def _require_possible(store: Store, name: str) -> None:

@@ -22,6 +22,7 @@ FORK: Final = "fork"
 RECOVERED: Final = "recovered"  # the bucket holds objects whose owner is unknown; the text names the command
 TRASH: Final = "trash"  # the bucket's trash is on; also the operation in the change feed for a trash's own changes
 TRASH_OF: Final = "trash_of"  # the bucket is a trash
+TRASH_SUCCESSORS: Final = "trash_successors"  # of a trash; see core/trash/successors.py
 READ_ONLY: Final = "read_only"  # its text says why, after "The bucket is read-only, because"
 
 FIRST_SCAN: Final = "origin-index"  # the operation in the change feed for an origin's first scan

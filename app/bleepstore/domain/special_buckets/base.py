@@ -47,6 +47,10 @@ class BucketRules:
     def require_configurable(self) -> None:
         """Call this before changing any of the bucket's settings."""
 
+    def withholds(self, version: Version) -> bool:
+        """Return whether a version belongs to another account than its row says, so that nobody may read it here."""
+        return False
+
     def may_be_stale(self, version: Version) -> bool:
         """Return whether only the origin can tell if a version is still its object's present state."""
         return False

@@ -1,12 +1,12 @@
 """Makes an explicit Deny hold for the administrative actions that delete from a bucket, lift its protection or list
 its trash.
 
-The admin action is the only Allow that these need. The functions raise AccessDenied.
+The admin action is the only Allow that these need, except for listing. The functions raise AccessDenied.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, cast
@@ -46,10 +46,11 @@ def before_emptying_trash(request: S3Request, bucket: Bucket, keys: Iterable[str
 
 
 def before_listing_trash(request: S3Request, bucket: Bucket, prefix: str) -> None:
-    """Unrestricted root is exempt, because it can list the trash through S3."""
+    """The caller must be allowed to list the bucket. Unrestricted root is exempt: it can list the trash through S3."""
     if not request.principal.is_unrestricted_root:
-        for action in ("s3:ListBucket", "s3:ListBucketVersions"):
-            _require(request, bucket, action, values={"s3:prefix": (prefix,)})
+        values = {"s3:prefix": (prefix,), "s3:delimiter": None, "s3:max-keys": None}
+        _require(request, bucket, "s3:ListBucket", values=values, needs_allow=True)
+        _require(request, bucket, "s3:ListBucketVersions", values=values)
 
 
 def before_making_writable(request: S3Request, bucket: Bucket) -> None:
@@ -78,10 +79,13 @@ def _require(
     bucket: Bucket,
     action: str,
     keys: Iterable[str | None] = (None,),
-    values: dict[str, tuple[str]] | None = None,
+    values: Mapping[str, tuple[str] | None] | None = None,
+    needs_allow: bool = False,
 ) -> None:
     context = access.ContextOverride(PolicyContext(replace(request, looked_up=Lookup(bucket, None))), values or {})
     for key in keys if request.enforces_access else ():
-        if access.denies(request.principal, action, bucket, key, context):
+        if access.denies(request.principal, action, bucket, key, context) or (
+            needs_allow and not access.permits(request.principal, action, bucket, None, key, context)
+        ):
             error = messages.denied(request, action, bucket, key, None, context)
             raise error.saying(f"{request.principal.name} is not allowed to do {action} in the bucket {bucket.name}.")
