@@ -48,7 +48,7 @@ def test_a_time_needs_versioning(scene):
 @pytest.mark.full
 def test_deleting_back_to_before_the_bucket_says_what_would_go(scene):
     assert "--delete takes every key for" in scene.refusal("rewind", time="9w", delete=True)
-    assert "every key that begins with 'a'" in scene.refusal("rewind", time="9w", delete=True, prefix="a")
+    assert "every key under 'a'" in scene.refusal("rewind", time="9w", delete=True, prefix="a")
 
 
 @pytest.mark.full
@@ -90,7 +90,7 @@ def test_a_fork_needs_a_new_and_valid_name(scene):
     assert "already exists" in scene.refusal("fork", target=scene.bucket)
     for name in ("UPPER", "a", "a/b", "x" * 64):
         assert "name" in scene.refusal("fork", target=name)
-    assert scene.run("fork", prefix="z")["warnings"] == ["The bucket has no keys that begin with 'z'."]
+    assert scene.run("fork", prefix="z")["warnings"] == ["The bucket has no keys under 'z'."]
     assert f"already exists, as a fork of {scene.bucket}" in scene.refusal("fork")
     assert scene.contents(scene.fork) == {}
 
