@@ -131,6 +131,9 @@ class WriteThrough(Protocol):
     def update(self, version: Version, change: VersionChange, op_id: str) -> None:
         """Do what `MetadataStore.update_version` does."""
 
+    def index(self, key: str) -> bool:
+        """Ask the origin about a key that has no row, and return whether it has one now. Raises: S3Error."""
+
     def locked(self, key: str) -> AbstractContextManager[object]:
         """Keep this store's other requests from changing a key. Raises: SlowDown."""
 
