@@ -12,7 +12,6 @@ from typing import Final, NamedTuple
 
 from bleepstore.config import Config
 from bleepstore.config.sections.auth import DEFAULT_SECRET_KEY
-from bleepstore.config.values.addresses import domains_in
 from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import shown
 from bleepstore.domain.principals import ROOT, SESSION_KEY_PREFIX, Principal
@@ -23,8 +22,12 @@ _FORWARDING: Final = frozenset(
         "x-envoy-external-address", "x-original-forwarded-for",
     }
 )  # fmt: skip
-_QUALIFIED_NAME: Final = re.compile(r"([^:]*\.[a-z][a-z0-9-]*)\.?(?::[0-9]*)?")  # no IP address matches
-_PRIVATE_DOMAINS: Final = (".localhost", ".local", ".localdomain", ".internal", ".test", ".lan", ".home.arpa")
+# The unspecified addresses also lead to the client's own machine. The console and the gRPC process put their own names
+# into the requests that they make. The console has checked the browser's.
+_LOOPBACK_HOST: Final = re.compile(
+    r"((.+\.)?localhost(\.localdomain)?\.?|(\[::ffff:)?127(\.[0-9]+){3}]?|0\.0\.0\.0|\[::1?]|)(:[0-9]*)?|console|grpc",
+    re.IGNORECASE,
+)
 
 
 def is_forwarding_header(name: str) -> bool:
@@ -37,7 +40,6 @@ class PublicSecret(NamedTuple):
 
     users: frozenset[str] = frozenset()
     access_keys: frozenset[str] = frozenset()
-    domains: tuple[str, ...] = ()  # with a leading dot: those that no stranger can register, and the server's own
 
     @classmethod
     def from_config(cls, config: Config) -> PublicSecret:
@@ -45,24 +47,23 @@ class PublicSecret(NamedTuple):
         keys = {each.name: each.access_key for each in auth.users if each.secret_key == DEFAULT_SECRET_KEY}
         if auth.secret_key == DEFAULT_SECRET_KEY:
             keys[ROOT] = auth.access_key
-        domains = _PRIVATE_DOMAINS + tuple(f".{each}" for each in domains_in(config.server.domain))
-        return cls(frozenset(keys), frozenset(keys.values()), domains) if auth.enabled else cls()
+        return cls(frozenset(keys), frozenset(keys.values())) if auth.enabled else cls()
 
     def require_direct(self, principal: Principal, headers: Mapping[str, str]) -> None:
         """Refuse an authenticated caller who relies on the default secret key behind a proxy. Raises: AccessDenied."""
         # A session does not record which of its user's keys obtained it, so all sessions of these users count.
         is_session = principal.access_key.startswith(SESSION_KEY_PREFIX) and principal.origin.user in self.users
-        if (is_session or principal.access_key in self.access_keys) and (sign := self._sign_of_proxy(headers)):
+        if (is_session or principal.access_key in self.access_keys) and (sign := _sign_of_proxy(headers)):
             raise AccessDenied(
                 "The default secret key is public, so neither it nor its sessions work through a proxy, and this "
                 f"request has {sign}. Give the server a secret key of its own, with auth.secret_key or "
                 "BLEEPSTORE_AUTH_SECRET_KEY."
             )
 
-    def _sign_of_proxy(self, headers: Mapping[str, str]) -> str | None:
-        if any(map(is_forwarding_header, headers)):
-            return "a forwarding header such as X-Forwarded-For"
-        name = _QUALIFIED_NAME.fullmatch(headers.get("host", "").lower())
-        if name and not f".{name[1]}".endswith(self.domains):
-            return f"the public host name {shown(name[1])}, which is not in server.domain"
-        return None
+
+def _sign_of_proxy(headers: Mapping[str, str]) -> str | None:
+    if any(map(is_forwarding_header, headers)):
+        return "a forwarding header such as X-Forwarded-For"
+    if not _LOOPBACK_HOST.fullmatch(host := headers.get("host", "")):
+        return f"the host {shown(host)}, instead of localhost or 127.0.0.1"
+    return None

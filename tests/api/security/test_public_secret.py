@@ -83,14 +83,20 @@ def listed_under(server, host, keys=ROOT):
     return answer.status, answer.body.decode()
 
 
-@for_each("host", ["page.example.com:9000", "Page.Example.Com.", "localhost.example.com", "nots3.example.org"])
-def test_a_host_name_that_a_stranger_could_own_is_refused(server, host):
+@for_each(
+    "host",
+    ["page.example.com:9000", "localhost.example.com", "127.0.0.1.example.com", "notlocalhost", "s3.example.org",
+     "192.0.2.7:9000", "[2001:db8::1]", "minio:9000", "host.docker.internal"],
+)  # fmt: skip
+def test_a_host_that_is_not_loopback_is_refused(server, host):
     assert_refused(*listed_under(server, host))
     assert listed_under(server, host, BOB)[0] == 200
 
 
-@for_each("host", ["127.0.0.1:1", "[::ffff:127.0.0.1]", "minio:9000", "host.docker.internal", "s3.example.org"])
-def test_addresses_private_names_and_the_servers_domain_are_accepted(server, host):
+@for_each(
+    "host", ["127.0.0.1:1", "[::ffff:127.0.0.1]", "[::1]:9000", "LocalHost.", "s3.localhost:9000", "0.0.0.0:9000"]
+)
+def test_loopback_names_are_accepted(server, host):
     assert listed_under(server, host)[0] == 200
 
 
@@ -166,8 +172,10 @@ def test_the_console_refuses_its_login_and_its_cookie(server):
     assert_refused(refused.status_code, refused.text)
     assert not browser.is_logged_in
     assert browser.log_in(ROOT).status_code == 303
-    refused = browser.get("/", headers=proxied)
-    assert_refused(refused.status_code, refused.text)
+    assert "private" in browser.get("/").text
+    for headers in (proxied, {"Host": "192.0.2.7:9001"}):
+        refused = browser.get("/", headers=headers)
+        assert_refused(refused.status_code, refused.text)
 
 
 def test_a_metrics_token_that_it_has_signed_shows_no_names(server):
