@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import stat
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -14,7 +15,7 @@ from bleepstore.storage.directory.backend import DirectoryStorage
 from bleepstore.storage.directory.upstream import ABANDONED_AFTER_S, PAGE_ENTRIES, Directory
 from bleepstore.storage.remote.backend import RemoteStorage
 from bleepstore.storage.remote.part_memory import PART_BYTES
-from bleepstore.storage.remote.retry import Kind
+from bleepstore.storage.remote.retry import Kind, UpstreamError
 from tests.contract.storage_contract import FAR_FUTURE_MS, LONG, SHORT, StorageContract, move_away, put, read_all
 from tests.support.disks import mount_tmpfs, unmount
 from tests.support.waiting import NEVER_S, eventually
@@ -128,15 +129,33 @@ def test_a_listing_is_sorted_and_reads_a_folder_twice_however_many_pages_it_fill
 
 def test_only_abandoned_temporary_files_and_empty_timelines_are_removed(tmp_path: Path) -> None:
     storage = started(tmp_path)
-    storage.upstream.put("log/kept/file", memoryview(b""))
-    (tmp_path / "log/ended").mkdir()
-    old, young, foreign = (tmp_path / "tmp" / name for name in ("a" * 32, "b" * 32, "notes.txt"))
+    kept, ended, others = (tmp_path / "log" / name for name in ("0000000002_0123abcd", "0000000001_0123abcd", "nginx"))
+    storage.upstream.put(f"log/{kept.name}/file", memoryview(b""))
+    ended.mkdir()
+    others.mkdir()
+    old, young, foreign = (
+        tmp_path / "tmp" / name for name in (f"{'a' * 32}.bleepstore", f"{'b' * 32}.bleepstore", "c" * 32)
+    )
     for path in (old, young, foreign):
         path.touch()
     for path in (old, foreign):
         os.utime(path, (0, young.stat().st_mtime - ABANDONED_AFTER_S - 1))
     assert storage.clean_up() == 1
-    assert {*tmp_path.glob("*/*")} == {young, foreign, tmp_path / "log/kept"}
+    assert {*tmp_path.glob("*/*")} == {young, foreign, kept, others}
+
+
+def test_nothing_is_written_or_deleted_in_another_programs_directory(tmp_path: Path) -> None:
+    (tmp_path / "log/nginx").mkdir(parents=True)
+    (theirs := tmp_path / "identity.json").touch()
+    storage, before = DirectoryStorage(str(tmp_path)), set(tmp_path.glob("**"))
+    storage.open()
+    for change in (storage.initialise, partial(put, storage, SHORT), partial(storage.write_mark, b"{}")):
+        with pytest.raises(S3Error):
+            change()
+    with pytest.raises(UpstreamError, match="has other files, such as log/nginx"):
+        storage.upstream.delete(theirs.name)
+    storage.clean_up()
+    assert (set(tmp_path.glob("**")), theirs.read_bytes()) == (before, b"")
 
 
 def test_an_upload_whose_temporary_file_was_removed_stores_nothing(tmp_path: Path) -> None:

@@ -31,7 +31,6 @@ from bleepstore.tiering.backend import TieredStorage
 from bleepstore.tiering.cold import ColdTier, reason_of
 from bleepstore.tiering.detach import detach
 from bleepstore.tiering.flush import flush, require_in_use
-from bleepstore.tiering.new_directory import start_tier
 from bleepstore.tiering.rebuild import Point
 from bleepstore.tiering.rebuild_steps import rebuild_into
 from bleepstore.tiering.status import read_status
@@ -95,7 +94,7 @@ def _init(invocation: Invocation) -> int:
     if directory is None:
         raise ConfigError("storage.tiered.cold is a storage service, and only a directory needs this command")
     try:
-        is_new = start_tier(directory)
+        is_new = directory.initialise()
     except S3Error as error:
         # A failure of the disk has a service's message, and the note "CODE: cause".
         causes = (note.partition(": ")[2] for note in getattr(error, "__notes__", ()))

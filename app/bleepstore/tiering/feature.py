@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 
+from bleepstore.config import ConfigError
 from bleepstore.core.feature import Feature, Gauges, Parts, Probe, Start, Worker
 from bleepstore.core.hooks import ColdCopies, Confirmation
 from bleepstore.core.mode import UNREAD
@@ -45,6 +46,11 @@ class Tiering(Feature):
             start.warn(warning)
         if problem := tier.log.why_unused() or (tier.ownership.check_at_start() if start.checks_cold_tier else ""):
             start.warn(problem)
+
+    def check(self, start: Start) -> None:
+        directory = Tier.of(start.store).cold.directory
+        if directory and start.checks_cold_tier and (objection := directory.objection()):
+            raise ConfigError(objection)
 
     def gauges(self, store: Store) -> Gauges:
         return {"tier": partial(status.tier_gauges, store)}

@@ -21,11 +21,11 @@ from typing import Final, NamedTuple
 
 from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import ServiceUnavailable
+from bleepstore.storage.directory.upstream import TIMELINE
 from bleepstore.tiering.log import Commit
 
 PREFIX: Final = "log/"
 CHECKPOINT, SEGMENT, FORK = "checkpoint", "segment", "fork"
-TIMELINE: Final = re.compile(r"\d{10}_[0-9a-f]{8}", re.ASCII)
 
 _NAME: Final = re.compile(
     rf"{PREFIX}({TIMELINE.pattern})/(\d{{16}})-(\d+)-(\d+)-(\d+)-(\d+)-(\w+)\.({CHECKPOINT}|{SEGMENT}|{FORK})", re.ASCII

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bleepstore.core.ownership.marker import OwnershipMarker
-from bleepstore.tiering.history import FORK, TIMELINE, LogFile, parse_name
+from bleepstore.storage.directory.upstream import TIMELINE
+from bleepstore.tiering.history import FORK, LogFile, parse_name
 
 
 def followed(marker: OwnershipMarker | None, files: Sequence[LogFile]) -> list[LogFile]:

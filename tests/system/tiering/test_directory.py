@@ -15,7 +15,7 @@ from tests.support import tiered_cluster, tiers
 from tests.support.cluster import Cluster
 from tests.support.comparer import assert_holds, snapshot
 from tests.support.disks import mount_tmpfs, unmount
-from tests.support.servers import STORAGE_PREFIX, RunningServer
+from tests.support.servers import STORAGE_PREFIX, RunningServer, ServerDied
 from tests.support.waiting import LONG_PATIENCE_S, NEVER_S, let_pass, wait_until
 from tests.system.tiering.conftest import BUCKET, on_a_directory
 from tests.system.tiering.kill_points import MIB, body
@@ -126,6 +126,11 @@ def test_tier_init_refuses_a_directory_with_other_files(site, name):
     file.touch()
     before = set(site.folder.glob("used/**"))
     assert f"has other files, such as {name}." in init(site, site.folder / "used", code=1)
+    server = RunningServer(
+        site.folder / "data", environ=tiers.tiered(site.gateway | {DIRECTORY: str(site.folder / "used")})
+    )
+    with pytest.raises(ServerDied, match=f"has other files, such as {name}"):
+        server.start()
     assert set(site.folder.glob("used/**")) == before
 
 

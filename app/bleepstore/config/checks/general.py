@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import fields
 from importlib.util import find_spec
 
-from bleepstore.config.checks import backends
+from bleepstore.config.checks import backends, unused
 from bleepstore.config.kinds import ConfigError, Given, host_and_port, source_of, walk
 from bleepstore.config.model import Config
 from bleepstore.config.paths.relative import METADATA_PATHS
@@ -36,6 +36,7 @@ def check(config: Config, given: Mapping[str, Given]) -> None:
             f"{config.metadata.engine} always shows every acknowledged write"
         )
     backends.check(config, source_of(given, "storage.backends"))
+    unused.check(config, given)
     _check_encryption(config, given)
     _check_backup(config, given)
     _check_tls(config, given)

@@ -13,6 +13,7 @@ from bleepstore.config import Config
 from bleepstore.config.checks.origins import data_paths
 from bleepstore.config.kinds import ConfigError
 from bleepstore.runtime.may_hang import TimeLimit
+from bleepstore.storage.base import MARK_NAME
 from bleepstore.storage.directory.upstream import LOG, Directory
 from bleepstore.storage.local import files
 from bleepstore.storage.remote.backend import RemoteStorage
@@ -61,23 +62,16 @@ class DirectoryStorage(RemoteStorage):
 
         return self._run("get", look)
 
-    def names_in(self, folder: str) -> list[str]:
-        """List a folder that may be missing, even if the directory is no tier. Raises: S3Error.
+    def initialise(self) -> bool:
+        """Make the directory an empty cold tier, and create it if its parent exists.
 
-        The names of subfolders end with a slash.
+        Return False, and change nothing, if a store has used it as one. Raises: S3Error, also if it has other files.
         """
 
-        def look() -> list[str]:
-            with suppress(FileNotFoundError), os.scandir(os.path.normpath(f"{self.path}/{folder}")) as entries:
-                return sorted(each.name + "/" * each.is_dir() for each in entries)
-            return []
-
-        return self._run("list", look)
-
-    def initialise(self) -> None:
-        """Make the directory a cold tier, unless it is one. It is created if its parent exists. Raises: S3Error."""
-
-        def create() -> None:
+        def create() -> bool:
+            self._directory.require_own()
+            if self._directory.has_timeline() or files.exists(f"{self.path}/{MARK_NAME}"):
+                return False
             if not os.path.isdir(parent := os.path.dirname(self.path)):
                 raise UpstreamError(Trouble(Kind.REFUSED, "ENOENT", f"{parent} does not exist. Is its disk mounted?"))
             for folder in (self.path, f"{self.path}/{LOG}"):
@@ -85,8 +79,15 @@ class DirectoryStorage(RemoteStorage):
                     file_modes.make_directory(folder)
                 with suppress(PermissionError):  # the directory's parent may be private
                     durable_files.sync_directory(os.path.dirname(folder))
+            return True
 
-        self._run("put", create)
+        return self._run("put", create)
+
+    def objection(self) -> str:
+        """Return why no tier may begin in the directory, or "" if that is not known now. Each write checks again."""
+        with suppress(OSError):
+            return TimeLimit(CHECK_MAX_S).call(self._directory.objection)
+        return ""
 
     def same_disk_warning(self) -> str:
         def look() -> str:

@@ -2,10 +2,11 @@
 
     DIRECTORY/
       identity.json, blobs/, log/    the objects (storage/remote/backend.py, tiering/history.py)
-      tmp/9b1f…                      a file that is being written
+      tmp/9b1f….bleepstore           a file that is being written
 
 Only a directory with `log/` is a cold tier. Every path here leads through `log/..`, so the kernel itself fails each call
-on the empty mount point of a missing disk.
+on the empty mount point of a missing disk. Another program's directory may have a `log/` too, so nothing is written or
+removed before the directory has been checked.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from typing import Final
 
 from bleepstore import runtime
 from bleepstore.runtime.may_hang import TimeLimit
+from bleepstore.storage.base import MARK_NAME
 from bleepstore.storage.local import files
 from bleepstore.storage.remote.part_memory import PART_BYTES
 from bleepstore.storage.remote.retry import Kind, Trouble, UpstreamError
@@ -32,12 +34,15 @@ from bleepstore.storage.remote.upstream import Download, Entry, Page, Upload, Up
 from bleepstore.util import durable_files, file_modes, syscalls
 
 LOG: Final = "log"
+TIMELINE: Final = re.compile(r"\d{10}_[0-9a-f]{8}", re.ASCII)  # a folder in it
 CALL_MAX_S: Final = 60.0
 PAGE_ENTRIES: Final = 1_000
 FOLDERS_CACHED: Final = 4  # by listings in progress
 ABANDONED_AFTER_S: Final = 600  # other machines may share the directory, so only its age shows that a file is abandoned
 
-_TEMPORARY: Final = re.compile(r"[0-9a-f]{32}", re.ASCII)
+_TEMPORARY: Final = re.compile(r"[0-9a-f]{32}\.bleepstore", re.ASCII)
+_OWN: Final = (f"{LOG}/", MARK_NAME, "blobs/", "nodes/", "probe/", "tmp/")
+_OF_THE_DISK: Final = (".", "@", "#", "lost+found/")  # beginnings of names, such as a NAS's @eaDir and #recycle
 _KINDS: Final[dict[int | None, Kind]] = {
     **dict.fromkeys((errno.ENOSPC, errno.EDQUOT), Kind.FULL),
     **dict.fromkeys((errno.EACCES, errno.EPERM, errno.EROFS, errno.EFBIG), Kind.REFUSED),
@@ -54,6 +59,31 @@ class Directory(Upstream):
         self._root = f"{path}/{LOG}/../"
         self._limit = TimeLimit(call_max_s)
         self._names = lru_cache(FOLDERS_CACHED)(self._read_names)
+        self._is_checked = False
+
+    def has_timeline(self) -> bool:
+        return any(TIMELINE.fullmatch(name) for name in files.names(f"{self._path}/{LOG}"))
+
+    def objection(self) -> str:
+        """Return why no tier may begin here, or "". A directory that has a tier may also have other files."""
+        others = _names_in(self._path)
+        if f"{LOG}/" in others:
+            if self.has_timeline():
+                return ""
+            others = [name for name in others if name not in _OWN]
+            others += [
+                f"{LOG}/{name}" for name in _names_in(f"{self._path}/{LOG}") if not name.startswith(_OF_THE_DISK)
+            ]
+        if other := next((name for name in others if not name.startswith(_OF_THE_DISK)), None):
+            return f"{self._path} has other files, such as {other}. Set storage.tiered.directory to a new or empty directory."
+        return ""
+
+    def require_own(self) -> None:
+        """Raises: UpstreamError, OSError."""
+        if not self._is_checked:
+            if objection := self.objection():
+                raise UpstreamError(Trouble(Kind.REFUSED, "OtherFiles", objection))
+            self._is_checked = self.has_timeline()
 
     def call[T](self, function: Callable[..., T], *arguments: object) -> T:
         """Return `function(*arguments)`, which uses the disk. Raises: OSError, UpstreamError."""
@@ -107,7 +137,7 @@ class Directory(Upstream):
 
     def clean_up(self) -> int:
         """Remove abandoned temporary files, and return their number. Also remove the empty folders of old timelines."""
-        for timeline in os.listdir(self._root + LOG):
+        for timeline in filter(TIMELINE.fullmatch, os.listdir(self._root + LOG)):
             with suppress(OSError):  # it has files
                 os.rmdir(f"{self._root}{LOG}/{timeline}")
         before_ms = (time.time() - ABANDONED_AFTER_S) * 1_000
@@ -138,9 +168,11 @@ class Directory(Upstream):
         durable_files.sync_directory(os.path.dirname(path))
 
     def _new_temporary(self) -> str:
+        os.stat(self._root)
+        self.require_own()
         with suppress(FileExistsError):
             file_modes.make_directory(f"{self._root}tmp")
-        return f"{self._root}tmp/{secrets.token_hex(16)}"
+        return f"{self._root}tmp/{secrets.token_hex(16)}.bleepstore"
 
     def _make_folders(self, name: str) -> None:
         """Create the folders above a file. Existing ones are synced too, because their creator may not have got that far."""
@@ -169,6 +201,7 @@ class Directory(Upstream):
         folder, leaf = os.path.split(name)
         with self._opened(folder) as fd, suppress(FileNotFoundError):
             if fd is not None:
+                self.require_own()
                 os.unlink(leaf, dir_fd=fd)
                 syscalls.fsync(fd)  # a deleted checkpoint must not return after its blobs have gone
 
@@ -263,6 +296,13 @@ class _Download(Download):
     def _close(self) -> None:
         with suppress(OSError):
             self._file.close()
+
+
+def _names_in(folder: str) -> list[str]:
+    """List a folder that may be missing. The names of subfolders end with a slash."""
+    with suppress(FileNotFoundError), os.scandir(folder) as entries:
+        return sorted(each.name + "/" * each.is_dir() for each in entries)
+    return []
 
 
 def _uncache(path: str) -> None:
