@@ -14,8 +14,8 @@ OVERLAP_BYTES = 512  # longer than any string that is searched for
 
 # Matches V2 and V4 signatures in URLs and headers, tokens, and credentials in header form.
 _PATTERNS = re.compile(
-    rb"[Ss]ignature=[0-9a-f]{64}|AWSAccessKeyId=[^ &]+&(?:[^ ]*&)?Signature=|Authorization: |(?i:bearer) [\w.~+/-]{8,}"
-    rb"|X-Amz-Security-Token=[^ &]"
+    rb"[Ss]ignature=[0-9a-f]{64}|AWSAccessKeyId=[^ &]+&(?:[^ ]*&)?Signature=(?!X{8})|Authorization: |(?i:bearer) [\w.~+/-]{8,}"
+    rb"|X-Amz-Security-Token=(?!X{8})[^ &]"
 )
 # Clients choose object keys, so a key can look like any of the patterns, and fuzzed keys do. Keys are therefore
 # excluded from the pattern search, but are still searched for the server's secrets.

@@ -58,6 +58,7 @@ OF_SERVERS: Final = (
     Row("backup.feature:Backups", lambda config: config.makes_backups or config.makes_safety_copies),
     Row("replication.feature:Replication", announced_as=tasks.FEED),
     Row("events.feature:Events", lambda config: config.queue.enabled, tasks.FEED),
+    Row("bootstrap.audit_factory:AuditFileWriter", lambda config: config.observability.audit_file),
     Row("events.audit:AuditTargets", lambda config: config.observability.audit_targets),
     Row("jobs.reports.feature:Reports", announced_as=tasks.REPORTS),
     Row("s3.batch.feature:BatchJobs", announced_as=tasks.BATCH),

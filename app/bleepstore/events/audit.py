@@ -65,6 +65,7 @@ class Sender:
         self._thread = runtime.Threads(1)
         self._target: Target | None = None
         self._sent = 0  # the number of lines that have left the queue
+        self._refusal = ""  # the target's reason, if it has refused a line since the last entry in the log
         self._stream = ""  # distinguishes this process's message ids
 
     def __call__(self, line: bytes) -> None:
@@ -121,9 +122,9 @@ class Sender:
         ]
         try:
             self._forget(self._target.send(messages))
-        except Refused:
+        except Refused as error:
             self._forget(1, is_dropped=True)
-            raise
+            self._refusal = error.reason
 
     def _forget(self, count: int, *, is_dropped: bool = False) -> None:
         with self._lock:
@@ -137,5 +138,7 @@ class Sender:
         self._count_dropped(dropped)
         self._unlogged += dropped
         if self._unlogged and (now_s := time.monotonic()) - self._logged_s >= DROPS_LOG_INTERVAL_S:
-            _log.error("audit.dropped", extra={"target": self._settings.id, "records": self._unlogged})
-            self._unlogged, self._logged_s = 0, now_s
+            _log.error(
+                "audit.dropped", extra={"target": self._settings.id, "records": self._unlogged, "reason": self._refusal}
+            )
+            self._unlogged, self._logged_s, self._refusal = 0, now_s, ""

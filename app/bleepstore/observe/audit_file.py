@@ -2,6 +2,8 @@
 
 A full file gets the time as a suffix, as in audit.log.20270109T103000.123Z. If it is moved, by a worker or by another
 program, each worker opens a new file within a second.
+
+A worker writes in a thread, because the file may be a pipe whose reader pauses, or be on a disk that hangs.
 """
 
 from __future__ import annotations
@@ -11,16 +13,21 @@ import glob
 import logging
 import os
 import stat
+import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
 from bleepstore import runtime
-from bleepstore.observe.logging import Lines, timestamp
+from bleepstore.observe.logging import batches, timestamp
+from bleepstore.runtime import back_off
 
 CHECK_INTERVAL_S: Final = 1.0
 ERROR_LOG_INTERVAL_S: Final = 60.0
+QUEUE_MAX_BYTES: Final = 16 << 20
+LINGER_S: Final = 0.01  # between two batches, which saves a switch of threads for each line
+FLUSH_MAX_S: Final = 1.5
 FILE_MODE: Final = 0o640  # before the umask
 
 _SUFFIX: Final = f".{'[0-9]' * 8}T{'[0-9]' * 6}.{'[0-9]' * 3}Z"
@@ -57,7 +64,50 @@ class AuditFile:
         self._error_logged_s: float | None = None
         self._is_torn = False  # the file ends in the middle of a line
         self.lost = 0
-        self.write = Lines(self._append)
+        self._lock = threading.Lock()
+        self._queued: list[bytes] | None = None  # until `start`
+        self._waiting = self._waiting_bytes = 0  # lines that are queued or being written
+        self._has_lines = threading.Event()
+
+    def __call__(self, line: bytes) -> None:
+        if self._queued is None:
+            self._append(line)
+            return
+        with self._lock:
+            if has_room := self._waiting_bytes + len(line) <= QUEUE_MAX_BYTES:
+                self._queued.append(line)
+                self._waiting += 1
+                self._waiting_bytes += len(line)
+        if not has_room:
+            self._lose(1, "the file does not take lines as fast as they come")
+        elif not self._has_lines.is_set():
+            self._has_lines.set()
+
+    def start(self) -> None:
+        """Queue the lines from now on. A process that serves no requests need not, and then loses none at its exit."""
+        self._queued = []
+        runtime.start_thread(self._write_forever)
+
+    def flush(self) -> None:
+        """Give the thread a moment to write the last lines, and count the others as lost."""
+        for pause_s in back_off.every(LINGER_S, for_s=FLUSH_MAX_S):
+            if not self._waiting:
+                return
+            runtime.sleep(pause_s)
+        self._error_logged_s = None
+        self._lose(self._waiting, "the file did not take the last lines")
+
+    def _write_forever(self) -> None:
+        while self._has_lines.wait():
+            self._has_lines.clear()
+            with self._lock:
+                lines, self._queued = self._queued or [], []
+            for batch in batches(lines):
+                self._append(batch)
+                with self._lock:
+                    self._waiting -= batch.count(b"\n")
+                    self._waiting_bytes -= len(batch)
+            time.sleep(LINGER_S)
 
     def _append(self, lines: bytes) -> None:
         rest = lines
@@ -70,9 +120,13 @@ class AuditFile:
                 rest = rest[os.write(self._fd, rest) :]
         except OSError as error:
             self._is_torn |= rest is not lines
-            self.lost += (count := rest.count(b"\n"))
+            self._lose(rest.count(b"\n"), error.strerror)
+
+    def _lose(self, count: int, reason: str | None) -> None:
+        with self._lock:
+            self.lost += count
             self._count_lost(count)
-            self._log_error("audit.failed", error)
+        self._log_error("audit.failed", reason)
 
     def _ensure_open(self) -> None:
         """Open the file, and again if it is full, moved or deleted. Checks at most once per CHECK_INTERVAL_S."""
@@ -111,15 +165,15 @@ class AuditFile:
         except BlockingIOError:
             pass
         except OSError as error:  # such as for a mounted file; the lines are still written
-            self._log_error("audit.not_rotated", error)
+            self._log_error("audit.not_rotated", error.strerror)
 
     def _prune(self) -> None:
         for path in rotated_files(self._path)[self._keep_files :]:
             with suppress(OSError):
                 os.unlink(path)
 
-    def _log_error(self, event: str, error: OSError) -> None:
+    def _log_error(self, event: str, reason: str | None) -> None:
         now_s = self._monotonic()
         if self._error_logged_s is None or now_s - self._error_logged_s >= ERROR_LOG_INTERVAL_S:
             self._error_logged_s = now_s
-            _log.error(event, extra={"path": self._path, "reason": error.strerror or "", "lost": self.lost})
+            _log.error(event, extra={"path": self._path, "reason": reason or "", "lost": self.lost})

@@ -9,7 +9,7 @@ library, with the event's name as the message and its fields in `extra`:
     logging.getLogger("bleepstore.core").info("sweep.finished", extra={"deleted": 3})
 
 Client input is escaped, so an object key cannot inject a line, a field or a terminal colour code. Query strings and
-headers are never logged, so signatures cannot leak into the log.
+headers are never logged, and a signature that has strayed into another value is masked.
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from functools import lru_cache
 from typing import IO, TYPE_CHECKING, Protocol
 
 from bleepstore import runtime
+from bleepstore.util import signatures
 from bleepstore.util.logins import masked_in
 
 if TYPE_CHECKING:
@@ -38,8 +39,8 @@ BUCKET_CHARS_MAX = 128  # longer bucket names are truncated; valid names are alw
 _LEVELS = {"debug": logging.DEBUG, "info": logging.INFO, "warning": logging.WARNING, "error": logging.ERROR}
 _STANDARD = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 _encode = json.JSONEncoder(ensure_ascii=True, separators=(", ", ": "), default=str).encode
-# Matches most keys: plain ASCII that needs neither quoting nor truncation.
-_PLAIN_KEY = re.compile(rf"[!#-<>-~]{{1,{TEXT_CHARS_MAX}}}").fullmatch
+# Matches most keys: plain ASCII that needs no quoting, masking or truncation.
+_PLAIN_KEY = re.compile(rf"[!#$&-<>-~]{{1,{TEXT_CHARS_MAX}}}").fullmatch
 _UNDERLINES = re.compile(r"^ +[~^]+\n", re.MULTILINE)  # in tracebacks
 
 Field = tuple[str, object]
@@ -110,11 +111,7 @@ def request_log(
 
 
 class Lines:
-    """Buffers log lines, and writes them once per iteration of the event loop.
-
-    Each write is at most PIPE_BUF bytes, because a pipe may interleave larger writes from several workers. The
-    exception is a single line that is longer than PIPE_BUF, which is not split.
-    """
+    """Buffers log lines, and writes them once per iteration of the event loop."""
 
     def __init__(self, write: Callable[[bytes], None]) -> None:
         self._write = write
@@ -127,16 +124,22 @@ class Lines:
 
     def _flush(self) -> None:
         lines, self._lines = self._lines, []
-        batch: list[bytes] = []
-        size_bytes = 0
-        for line in lines:
-            if size_bytes + len(line) > select.PIPE_BUF and batch:
-                self._write(b"".join(batch))
-                batch, size_bytes = [], 0
-            batch.append(line)
-            size_bytes += len(line)
-        if batch:
-            self._write(b"".join(batch))
+        for batch in batches(lines):
+            self._write(batch)
+
+
+def batches(lines: Iterable[bytes]) -> list[bytes]:
+    """Join lines into writes of at most PIPE_BUF bytes, because a pipe may interleave larger writes from several workers.
+
+    A single line that is longer is not split.
+    """
+    joined: list[bytes] = []
+    for line in lines:
+        if joined and len(joined[-1]) + len(line) <= select.PIPE_BUF:
+            joined[-1] += line
+        else:
+            joined.append(line)
+    return joined
 
 
 def _request_text(level: str, request: FinishedRequest, ms: float) -> str:
@@ -192,11 +195,12 @@ def _caller(name: str, address: str) -> str:
 
 @lru_cache(maxsize=256)
 def json_field(name: str, value: str) -> str:
-    return f', "{name}": {_encode(_truncate(value))}' if value else ""
+    return f', "{name}": {_encode(_shown(value))}' if value else ""
 
 
 def _quoted(value: str) -> str:
-    return value if _is_plain(value) else _encode(_truncate(value))
+    shown = _shown(value)
+    return shown if _is_plain(shown) else _encode(shown)
 
 
 def text_line(level: str, event: str, fields: Iterable[Field]) -> bytes:
@@ -214,7 +218,7 @@ def json_line(level: str, event: str, fields: Iterable[Field]) -> bytes:
     event_fields: dict[str, object] = {"time": timestamp(), "level": level, "event": event}
     for name, value in fields:
         if value != "":
-            event_fields[name] = _truncate(value) if type(value) is str else value
+            event_fields[name] = _shown(value) if type(value) is str else value
     return _encode(event_fields).encode() + b"\n"
 
 
@@ -276,7 +280,8 @@ def _is_plain(text: str) -> bool:
     return text.isprintable() and not (" " in text or '"' in text or "=" in text) and len(text) <= TEXT_CHARS_MAX
 
 
-def _truncate(text: str) -> str:
+def _shown(text: str) -> str:
+    text = signatures.masked(text)
     return text if len(text) <= TEXT_CHARS_MAX else text[:TEXT_CHARS_MAX] + "…"
 
 

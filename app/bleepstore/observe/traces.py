@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 from bleepstore.config.kinds import ConfigError
 from bleepstore.util import extras
+from bleepstore.util.signatures import masked
 from bleepstore.version import __version__
 
 if TYPE_CHECKING:
@@ -91,7 +92,7 @@ class Traces:
                 "enduser.id": request.principal.name,
                 "error.type": request.code,
             }
-            span.set_attributes(attributes | {name: value for name, value in named.items() if value})
+            span.set_attributes(attributes | {name: masked(value) for name, value in named.items() if value})
             if request.status >= 500:
                 span.set_status(Status(StatusCode.ERROR, request.code))
         span.end(ended_ns)

@@ -26,6 +26,7 @@ from bleepstore.s3.access import authorize
 from bleepstore.s3.outcome import Outcome, Protocols
 from bleepstore.s3.request import Headers, S3Request
 from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
+from bleepstore.util.signatures import MASK
 
 WEBSITE_OPERATIONS: Final = ("GetWebsiteObject", "HeadWebsiteObject")
 
@@ -139,7 +140,7 @@ def _without_secrets(raw_target: str) -> str:
     if not separator:
         return raw_target
     shown = [
-        f"{name}=XXXXXXXX" if unquote(name).lower() in _SECRETS else f"{name}{equals}{value}"
+        f"{name}={MASK}" if unquote(name).lower() in _SECRETS else f"{name}{equals}{value}"
         for name, equals, value in (parameter.partition("=") for parameter in query.split("&"))
     ]
     return f"{path}?{'&'.join(shown)}"

@@ -40,13 +40,6 @@ def config_warnings(config: Config) -> Iterator[tuple[str, dict[str, str]]]:
         from bleepstore.config.checks.cluster import UNUSED
 
         yield "config.cluster_unused", {"reason": UNUSED}
-    if audit_file := config.observability.audit_file:
-        folder = os.path.dirname(os.path.abspath(audit_file))
-        # The server creates the data directory itself.
-        if not os.path.isdir(folder) and folder != os.path.abspath(config.data_dir or ""):
-            yield "audit.no_directory", {"path": folder, "reason": "audit records are lost until you create it"}
-        elif os.path.isdir(audit_file):
-            yield "audit.no_file", {"path": audit_file, "reason": "audit records are lost, because this is a directory"}
     if config.ignored_variables:
         yield "config.variables_ignored", {"variables": ",".join(config.ignored_variables)}
     for path, reason in config.unused_files:

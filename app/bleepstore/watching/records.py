@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -10,6 +9,7 @@ from urllib.parse import parse_qsl
 
 from bleepstore.s3.outcome import Arrived, Outcome
 from bleepstore.s3.routing.subresources import BUCKET_SUBRESOURCES
+from bleepstore.util import signatures
 from bleepstore.watching.question import Question
 
 KEY_MAX_CHARS: Final = 1_024
@@ -33,8 +33,6 @@ PARAMETERS: Final = frozenset(
     part-number-marker partNumber prefix start-after upload-id-marker uploadId version-id-marker versionId x-id
     """.split()  # noqa: SIM905
 )
-# A client that escapes the "?" or "&" of a presigned URL puts the signature into a key or into a listed parameter.
-_SIGNED: Final = re.compile(r"(?:x-amz-security-token|signature)(?:=|%(?:25)*3d)", re.IGNORECASE)
 _POLLS: Final = ("AdminListRunningRequests", "AdminListFinishedRequests")
 
 
@@ -101,7 +99,5 @@ def _parameters(query: str) -> dict[str, str]:
 
 
 def _shown(text: str, max_chars: int = VALUE_MAX_CHARS) -> str:
-    if signed := _SIGNED.search(text):
-        max_chars = min(max_chars, signed.end() - 1)
-        return f"{text[: max_chars + 1]}…"
+    text = signatures.masked(text)
     return text if len(text) <= max_chars else f"{text[:max_chars]}…"

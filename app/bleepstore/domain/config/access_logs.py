@@ -17,6 +17,7 @@ from urllib.parse import quote
 from bleepstore.domain.acl import Grant, GranteeType, Permission
 from bleepstore.domain.config.names import ACCESS_LOG
 from bleepstore.domain.names import ACCOUNT_ID
+from bleepstore.util.signatures import masked
 
 DOCUMENT: Final = ACCESS_LOG  # key in `Bucket.documents`
 ABSENT: Final = "-"
@@ -152,7 +153,7 @@ class Record(NamedTuple):
         for at in _FROM_CLIENT:
             if self[at]:
                 fields[at] = _escaped(str(self[at])).replace(" ", "%20")
-        return " ".join([ABSENT if value is None or value == "" else str(value) for value in fields])
+        return " ".join([ABSENT if value is None or value == "" else masked(str(value)) for value in fields])
 
 
 _TIME, _KEY = (Record._fields.index(name) for name in ("time_ms", "key"))

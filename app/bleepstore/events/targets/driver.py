@@ -36,9 +36,9 @@ class Driver[C: _Closable](Target):
         self._batch_max = batch_max
         self._connection: C | None = None
         self._postponed: tuple[str, TargetError] | None = None  # a message's id, and its unreported failure
-        # How many of the next messages are sent alone. Otherwise each retry of a message that keeps failing would also
-        # repeat the messages behind it.
-        self._singles = 0
+        # How many of the next messages may have caused the last failure. Half of them are sent at a time. Otherwise each
+        # retry of a message that keeps failing would also repeat the messages behind it.
+        self._suspects = 0
 
     def send(self, messages: Sequence[Message]) -> int:
         postponed, self._postponed = self._postponed, None
@@ -46,20 +46,20 @@ class Driver[C: _Closable](Target):
             raise postponed[1]
         done, until_s = 0, time.monotonic() + SEND_SLICE_S
         while done < len(messages):
-            batch = messages[done : done + (1 if self._singles else self._batch_max)]
+            batch = messages[done : done + (max(1, self._suspects // 2) if self._suspects else self._batch_max)]
             try:
                 count = self._attempt(self._publish, batch)
             except TargetError as error:
                 if isinstance(error, Refused) and len(batch) > 1:
-                    self._singles = len(batch)  # to find the message that is at fault
+                    self._suspects = len(batch)  # halving them finds the message that is at fault
                     continue
-                self._singles = 1
+                self._suspects = 1
                 if not done:
                     raise
                 self._postponed = batch[0].id, error
                 break
             done += count
-            self._singles = 1 if count < len(batch) else max(0, self._singles - 1)
+            self._suspects = 1 if count < len(batch) else max(0, self._suspects - count)
             if time.monotonic() > until_s:
                 break
         return done

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import json
 import logging
 import os
+import re
 from collections.abc import Iterator
 from logging.handlers import BufferingHandler
 from pathlib import Path
 from typing import Any
+from urllib.parse import parse_qs, quote, unquote
 
 import boto3
 import pytest
+import requests
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
@@ -18,7 +22,7 @@ from bleepstore.observe.audit_file import AuditFile
 from tests.api.s3 import raw
 from tests.support.audit_log import audit_records
 from tests.support.servers import RunningServer
-from tests.support.waiting import eventually, let_pass, wait_until
+from tests.support.waiting import PATIENCE_S, eventually, let_pass, wait_until
 
 
 def wait_for(path: Path, count: int) -> list[dict[str, Any]]:
@@ -138,6 +142,28 @@ def test_logged_client_address_is_the_one_added_by_the_trusted_proxy(audited: Ru
     assert eventually(lambda: "remote_address=203.0.113.9" in audited.log())
 
 
+def test_no_log_keeps_the_secrets_of_a_url_whose_question_mark_is_escaped(audited: RunningServer, path: Path) -> None:
+    s3, secrets = audited.client(), []
+    s3.create_bucket(Bucket="escaped")
+    token = "T0ken/" * 20
+    for version in ("s3", "s3v4"):
+        url = audited.client(signature_version=version).generate_presigned_url(
+            "get_object", {"Bucket": "escaped", "Key": "k"}
+        )
+        secrets.append(
+            max(re.findall("[A-Za-z0-9]+", unquote(parse_qs(url.replace("X-Amz-", ""))["Signature"][0])), key=len)
+        )
+        before, _, query = f"{url}&X-Amz-Security-Token={quote(token, safe='')}".partition("?")
+        for escaped in (f"{before}%3F{query}", before + quote(f"?{query}"), before + quote(quote(f"?{query}"))):
+            assert requests.get(escaped, timeout=PATIENCE_S).status_code == 403
+    s3.put_object(Bucket="escaped", Key="signature=missing/a.pdf")
+    records = wait_for(path, 8)
+    wait_until(lambda: "signature=missing/a.pdf" in audited.log(), "the last request in the server's log")
+    assert [each for each in (*secrets, "T0ken") if each in json.dumps(records) + audited.log()] == []
+    assert sum("XXXXXXXX" in each.get("key", "") for each in records) == 6
+    assert "signature=missing/a.pdf" in [each.get("key") for each in records]
+
+
 def test_unwritable_audit_log_counts_lost_lines_and_recovers(tmp_path: Path) -> None:
     now_s = 100.0
     audit = AuditFile(str(tmp_path / "missing" / "audit.log"), monotonic=lambda: now_s)
@@ -146,12 +172,12 @@ def test_unwritable_audit_log_counts_lost_lines_and_recovers(tmp_path: Path) -> 
     logger.addHandler(kept)
     try:
         for _ in range(3):
-            audit.write(b"line\n")
+            audit(b"line\n")
     finally:
         logger.removeHandler(kept)
     assert audit.lost == 3
     assert [record.getMessage() for record in kept.buffer].count("audit.failed") == 1
     (tmp_path / "missing").mkdir()
     now_s += 2
-    audit.write(b"line\n")
+    audit(b"line\n")
     assert (tmp_path / "missing" / "audit.log").read_bytes() == b"line\n"

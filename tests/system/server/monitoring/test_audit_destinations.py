@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from itertools import count
 from pathlib import Path
 
@@ -10,7 +11,8 @@ import pytest
 
 from bleepstore.config.values.targets import parse_target
 from bleepstore.events.audit import Sender
-from bleepstore.events.targets.base import Refused, Unreachable
+from bleepstore.events.targets.base import Unreachable
+from bleepstore.observe import audit_file
 from bleepstore.observe.audit_file import AuditFile, rotated_files
 from tests.api.admin.api import Admin
 from tests.support.audit_log import audit_records
@@ -32,7 +34,7 @@ def test_rotation_by_several_writers_loses_no_line(tmp_path):
     writers = [AuditFile(str(path), 1_000, monotonic=lambda: next(clock) / 3) for _ in range(3)]
     written = [b"%099d" % number for number in range(200)]
     for number, line in enumerate(written):
-        writers[number % 3].write(line + b"\n")
+        writers[number % 3](line + b"\n")
     assert rotated_files(str(path))
     assert sorted(lines_in(path)) == written
 
@@ -44,8 +46,8 @@ def test_only_the_oldest_rotated_files_are_deleted(tmp_path):
     for each in (*older, *foreign):
         each.touch()
     file = AuditFile(str(path), 1, keep_files=2, monotonic=lambda: next(clock))
-    file.write(b"first\n")
-    file.write(b"second\n")
+    file(b"first\n")
+    file(b"second\n")
     assert eventually(lambda: rotated_files(str(path))[1:] == [str(older[2])])
     assert (lines_in(path), [each.exists() for each in foreign]) == ([b"second", b"first"], [True, True])
 
@@ -53,8 +55,8 @@ def test_only_the_oldest_rotated_files_are_deleted(tmp_path):
 def test_link_is_not_rotated(tmp_path):
     (link := tmp_path / "stdout").symlink_to(tmp_path / "real")
     file = AuditFile(str(link), 1, monotonic=count().__next__)
-    file.write(b"a\n")
-    file.write(b"b\n")
+    file(b"a\n")
+    file(b"b\n")
     assert (link.read_bytes(), rotated_files(str(link))) == (b"a\nb\n", [])
 
 
@@ -69,10 +71,46 @@ def test_sender_counts_exactly_what_it_drops():
             sender.send_waiting()
         assert sum(dropped) == 2
         receiver.answer = lambda request: 400 if 1 in request.json() else 200
-        with pytest.raises(Refused):
-            sender.send_waiting()
         sender.send_waiting()
         assert ([each for request in receiver.accepted for each in request.json()], sum(dropped)) == ([0, 2, 3, 4], 3)
+
+
+def test_a_refused_record_is_found_by_halving_and_holds_up_no_other():
+    with Receiver() as receiver:
+        dropped = []
+        sender = Sender(parse_target({"name": "a", "type": "webhook", "url": receiver.url}), dropped.append)
+        receiver.answer = lambda request: 400 if 400 in request.json() else 200
+        for number in range(500):
+            sender(b"%d\n" % number)
+        sender.send_waiting()
+        assert [each for request in receiver.accepted for each in request.json()] == [*range(400), *range(401, 500)]
+        assert (sum(dropped), len(receiver.requests) < 20) == (1, True)
+
+
+def test_a_pipe_that_nobody_reads_costs_only_the_lines_beyond_the_queue(tmp_path, monkeypatch):
+    monkeypatch.setattr(audit_file, "QUEUE_MAX_BYTES", 10)
+    os.mkfifo(path := tmp_path / "pipe")
+    lost = []
+    file = AuditFile(str(path), count_lost=lost.append)
+    file.start()
+    for number in range(7):
+        file(b"%d\n" % number)
+    with path.open("rb") as reader:
+        assert (reader.read(10), sum(lost)) == (b"0\n1\n2\n3\n4\n", 2)
+
+
+@pytest.mark.ci
+def test_a_paused_reader_of_the_file_stops_no_request_and_then_gets_all(start_server, tmp_path):
+    os.mkfifo(path := tmp_path / "pipe")
+    with open(os.open(path, os.O_RDWR), "rb") as reader:
+        s3, keys = start_server("--observability.audit_file", str(path)).client(), [f"{n:0900}" for n in range(200)]
+        s3.create_bucket(Bucket="audited")
+        s3.delete_objects(
+            Bucket="audited", Delete={"Objects": [{"Key": key} for key in keys]}
+        )  # far more than a pipe holds
+        s3.put_object(Bucket="audited", Key="later")
+        records = [json.loads(reader.readline()) for _ in range(len(keys) + 3)]
+        assert sorted(each["key"] for each in records if "key" in each) == [*keys, "later"]
 
 
 def audited(start_server, tmp_path, receiver, *flags):

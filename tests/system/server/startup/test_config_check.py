@@ -13,8 +13,6 @@ import apsw
 import boto3
 import pytest
 
-from bleepstore.config import load_config
-from bleepstore.server.startup_log import config_warnings
 from tests import ROOT
 from tests.conftest import StartServer
 from tests.support.databases import Postgres, Redis
@@ -219,7 +217,11 @@ def test_check_shows_startup_warnings(tmp_path: Path) -> None:
     assert "warning: config.secret_not_expanded" in done.stderr
 
 
-@pytest.mark.parametrize(("folder", "warns"), [("absent", True), ("data", False), (".", False)])
-def test_a_missing_directory_for_the_audit_log_gets_a_warning(tmp_path: Path, folder: str, warns: bool) -> None:
-    given = {"data_dir": str(tmp_path / "data"), "observability.audit_file": str(tmp_path / folder / "audit.log")}
-    assert ("audit.no_directory" in dict(config_warnings(load_config(given, {})))) == warns
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("name", "problem"), [("absent/audit.log", "does not exist"), (".", "is a directory"), ("data/audit.log", "")]
+)
+def test_an_audit_log_that_cannot_be_written_stops_the_start(tmp_path: Path, name: str, problem: str) -> None:
+    for words in [("config", "check"), ("serve",)] if problem else [("config", "check")]:
+        done = bleepstore(tmp_path / "data", *words, "--observability.audit_file", str(tmp_path / name))
+        assert (bool(done.returncode), problem in done.stderr) == (bool(problem), True), done.stderr
