@@ -6,9 +6,7 @@ from codecs import BOM_UTF8
 from functools import cached_property
 from typing import Final
 
-from bleepstore.auth.authz.resource import might_permit
-from bleepstore.core import lookup
-from bleepstore.domain.errors import AccessDenied
+from bleepstore.domain.errors import S3Error
 from bleepstore.iceberg import files, shapes
 from bleepstore.iceberg.catalog import Catalog
 from bleepstore.iceberg.names import SEPARATOR, Name, Namespace
@@ -27,6 +25,17 @@ class Call:
     def __init__(self, request: S3Request, parameters: dict[str, str], kind: Kind) -> None:
         self.request, self.kind = request, kind
         self._parameters = parameters
+        self._body: Json | None = None
+        self._absence: S3Error | None = None
+
+    def reinterpret(self, parameters: dict[str, str], absence: S3Error) -> None:
+        """Take the path to mean other names, because the literal ones have led to `absence`."""
+        self._parameters, self._absence = parameters, absence
+
+    def require_literal(self) -> None:
+        """Call this before a change that would do harm if the path had been misunderstood."""
+        if self._absence is not None:
+            raise self._absence
 
     @cached_property
     def objects(self) -> Objects:
@@ -46,15 +55,13 @@ class Call:
 
     def body(self, shape: Shape) -> Json:
         """Read the description of a change. Raises: AccessDenied, BadRequestException, MaxMessageLengthExceeded."""
-        request = self.request
-        if request.principal.is_anonymous and request.enforces_access:  # a stranger must not make us hold megabytes
-            bucket = lookup.bucket(request.store, self._parameters["prefix"])
-            if not might_permit(request.principal, "s3:PutObject", bucket):
-                raise AccessDenied
-        data = read_all(request.payload, BODY_MAX_BYTES).removeprefix(BOM_UTF8)
-        return files.sized(
-            16 * len(data), lambda: shapes.checked(shapes.decode(data, "The request"), shape, "The request")
-        )
+        if self._body is None:
+            self.objects.require_writer()
+            data = read_all(self.request.payload, BODY_MAX_BYTES).removeprefix(BOM_UTF8)
+            self._body = files.sized(
+                16 * len(data), lambda: shapes.checked(shapes.decode(data, "The request"), shape, "The request")
+            )
+        return self._body
 
 
 def json_response(value: Json | bytes, status: int = 200, headers: tuple[tuple[str, str], ...] = ()) -> S3Response:

@@ -5,14 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from itertools import chain
 from typing import Final, NamedTuple
 from urllib.parse import quote
 from weakref import WeakValueDictionary
 
-from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import shown
-from bleepstore.iceberg import files, locations, names, namespaces, pointers, tables
+from bleepstore.iceberg import files, locations, moves, names, namespaces, pointers, tables
 from bleepstore.iceberg.errors import (
     AlreadyExistsException,
     BadRequestException,
@@ -22,7 +20,7 @@ from bleepstore.iceberg.errors import (
 )
 from bleepstore.iceberg.files import File
 from bleepstore.iceberg.names import Name
-from bleepstore.iceberg.objects import PAGE_MAX, Objects
+from bleepstore.iceberg.objects import IF_UNKNOWN, PAGE_MAX, Objects
 from bleepstore.iceberg.pointers import TABLE, Kind, Pointer
 from bleepstore.iceberg.shapes import Json
 from bleepstore.runtime.turns import Turns
@@ -142,6 +140,11 @@ class Catalog:
             namespaces.load(self._objects, target.namespace)
             if (other := pointers.find(self._objects, target)) is not None:
                 raise AlreadyExistsException(f"Cannot rename {source} to {target}. {other.kind.title} already exists")
+            if self._kind is TABLE and source.namespace != target.namespace:
+                self._objects.require_replaceable(target.key)  # before the caller learns anything about other users
+                moves.require_closed(self._objects.as_request(), source, target, pointer)
+            if self._objects.has_hooks:  # they see only the target of a rename
+                self._objects.attempt("DELETE", source.key, "", [IF_UNKNOWN])
             headers = {
                 "x-amz-rename-source": quote(source.key),
                 "x-amz-rename-source-if-match": pointer.etag or "",
@@ -167,19 +170,36 @@ class Catalog:
         raise _busy(name)
 
     def purge(self, name: Name) -> None:
-        """Drop a table, and then delete everything in its location."""
+        """Drop a table, and then delete everything in its location. A denial comes before the first change."""
         for _ in self._attempts(name):
             pointer, file = self.load(name)
-            pages = self._objects.pages(f"{self._purgeable(name, pointer, file)}/")
-            first = next(pages)  # a caller who may not list learns that while the table still exists
+            folder = f"{self._purgeable(name, pointer, file)}/"
+            for keys in self._keys_in(folder):
+                self._objects.require_deletable(keys)
             if not self._remove(name, pointer):
                 continue
-            for page in chain([first], pages):
-                keys = [item.key for item in page.items()]
-                if keys and (reason := self._objects.delete_all(keys)):
-                    raise AccessDenied(f"{name} was dropped, but files remain in {pointer.location}: {reason}")
+            try:
+                reason = self._delete_files(folder, self._key_of(name, pointer))
+            except Refused as error:
+                reason = error.message
+            if reason:  # a client takes any status below 500 to mean that nothing has changed
+                raise ServiceFailureException(f"{name} was dropped, but files remain in {pointer.location}: {reason}")
             return
         raise _busy(name)
+
+    def _delete_files(self, folder: str, current: str) -> str:
+        """Delete the metadata last, which alone can tell what the other files are. Return why files remain, or ""."""
+        metadata = f"{folder}metadata/"
+        for prefix, kept in ((folder, metadata), (metadata, current)):
+            for page in self._keys_in(prefix):
+                keys = [key for key in page if not key.startswith(kept)]
+                if keys and (reason := self._objects.delete_all(keys)):
+                    return reason
+        remaining = next(self._keys_in(current)) if current.startswith(metadata) else []
+        return self._objects.delete_all(remaining) if remaining else ""
+
+    def _keys_in(self, prefix: str) -> Iterator[list[str]]:
+        return ([item.key for item in page.items()] for page in self._objects.pages(prefix))
 
     def _purgeable(self, name: Name, pointer: Pointer, file: File) -> str:
         """Return the key of a table's location. Raises: BadRequestException if more than that table may be there."""

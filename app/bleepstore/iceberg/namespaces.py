@@ -83,6 +83,7 @@ def drop(objects: Objects, namespace: Namespace) -> None:
         raise _missing(namespace)
     if others := set(keys) - {names.folder_of(namespace), names.key_of(namespace)}:
         raise NamespaceNotEmptyException(f"Namespace {names.dotted(namespace)} is not empty. It has {min(others)}.")
+    objects.require_deletable(keys)
     for key in keys:
         objects.send("DELETE", key).read()
 

@@ -1,6 +1,7 @@
 """Makes S3 requests to a catalogue's bucket, as the caller.
 
 They pass through the server's pipeline, so policies, locks, quotas, encryption, the trash, events and logs all apply.
+So do an extension's hooks and middleware.
 """
 
 from __future__ import annotations
@@ -9,24 +10,34 @@ import hashlib
 from base64 import b64encode
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from functools import cached_property
+from dataclasses import replace
+from functools import cached_property, partial
 from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
+from bleepstore import runtime
+from bleepstore.auth.authz.resource import might_permit
 from bleepstore.core import lookup
+from bleepstore.domain.errors import AccessDenied
 from bleepstore.domain.names import shown
+from bleepstore.domain.types import Lookup
 from bleepstore.domain.xml_text import element
 from bleepstore.iceberg.errors import BadRequestException
 from bleepstore.s3 import internal_client
+from bleepstore.s3.access import authorize
 from bleepstore.s3.internal_client import Refused, Stream
 from bleepstore.s3.parsing.unhashed_body import ReceivedBody
 from bleepstore.s3.pipeline import Pipeline
-from bleepstore.s3.request import Headers, S3Request
+from bleepstore.s3.relay import RELAY
+from bleepstore.s3.request import Headers, Query, S3Request
 from bleepstore.s3.routing.routed import Incoming
 from bleepstore.s3_client.listing import ListingPage, all_pages
 from bleepstore.util import xml_reader
 
 PAGE_MAX: Final = 1_000
+DELETES_MAX: Final = 32  # that run concurrently, if each key needs a request of its own
+IF_ABSENT: Final = ("if-none-match", "*")
+IF_UNKNOWN: Final = ("if-match", '"none"')  # no object has this ETag
 _PASSED_ON: Final = ("user-agent", "referer", "x-amz-request-payer")  # policies may test these
 
 Pairs = Iterable[tuple[str, str]]
@@ -42,11 +53,15 @@ class Objects:
 
     def __init__(self, request: S3Request, bucket: str) -> None:
         self.bucket, self.store = bucket, request.store
-        self._request = request
+        self._request, self._relay = request, RELAY.get()
         self._pipeline = request.store.features[Pipeline].acting_as(request.principal)
         self._protocols = request.protocols._replace(via="iceberg")
         self._headers = [(name, value) for name in _PASSED_ON if (value := request.headers.get(name))]
         self._headers.append(("authorization", "AWS4-HMAC-SHA256"))  # for policies that demand this version
+
+    @property
+    def has_hooks(self) -> bool:
+        return self._relay is not None
 
     @cached_property
     def _grant(self) -> Pairs:
@@ -55,6 +70,30 @@ class Objects:
         if has_tenants and lookup.bucket(self.store, self.bucket).owner_id != self._request.principal.id:
             return (("x-amz-acl", "bucket-owner-full-control"),)
         return ()
+
+    def as_request(self, headers: Pairs = ()) -> S3Request:
+        """Return the caller's request as policies see an S3 request with these headers. Raises: NoSuchBucket."""
+        found = Lookup(lookup.bucket(self.store, self.bucket), None)
+        return replace(self._request, headers=Headers((*self._headers, *headers)), query=Query(()), looked_up=found)
+
+    def require_writer(self) -> None:
+        """Raise AccessDenied if the caller can write no key at all."""
+        request = self._request
+        if request.enforces_access and not might_permit(request.principal, "s3:PutObject", self.as_request().bucket):
+            raise AccessDenied
+
+    def require_replaceable(self, key: str) -> None:
+        """Raise AccessDenied unless policies allow `replace`, with an ETag or without."""
+        if not authorize.may(self.as_request([IF_UNKNOWN, *self._grant]), "s3:PutObject", key):
+            authorize.require(self.as_request([IF_ABSENT, *self._grant]), "s3:PutObject", key)
+
+    def require_deletable(self, keys: list[str]) -> None:
+        """Raise the denial that `delete_all` would meet, and change nothing."""
+        request = self.as_request()
+        for key in runtime.paced(keys):
+            authorize.require(request, "s3:DeleteObject", key)
+            if self.has_hooks:  # only a request can ask an extension
+                self.attempt("DELETE", key, "", [IF_UNKNOWN])
 
     def get(self, key: str, max_bytes: int) -> Stored | None:
         """Return None if there is no such object. Raises: BadRequestException if it is larger."""
@@ -84,7 +123,7 @@ class Objects:
 
     def replace(self, key: str, etag: str | None, data: bytes, content_type: str = "application/json") -> bool:
         """Write an object if it has this ETag, or with None if it does not exist. Return whether that was so."""
-        condition = ("if-none-match", "*") if etag is None else ("if-match", etag)
+        condition = IF_ABSENT if etag is None else ("if-match", etag)
         return self.attempt("PUT", key, "", [("content-type", content_type), condition, *self._grant], data)
 
     def attempt(self, method: str, key: str, query: str, headers: Pairs, body: bytes = b"") -> bool:
@@ -99,6 +138,9 @@ class Objects:
 
     def delete_all(self, keys: list[str]) -> str:
         """Delete up to PAGE_MAX objects. Return the reason why the first one that remains could not be deleted, or ""."""
+        if self.has_hooks:  # hooks do not see the keys in a body
+            runtime.gather([partial(self.attempt, "DELETE", key, "", ()) for key in keys], DELETES_MAX)
+            return ""
         items = "".join(f"<Object>{element('Key', key)}</Object>" for key in keys)
         body = f"<Delete><Quiet>true</Quiet>{items}</Delete>".encode()
         digest = b64encode(hashlib.sha256(body).digest()).decode()
@@ -116,4 +158,4 @@ class Objects:
             method, internal_client.target(self.bucket, key, query), Headers((*self._headers, *headers)),
             ReceivedBody(None, body), request.remote_address, request.is_secure, self._protocols,
         )  # fmt: skip
-        return internal_client.send(self._pipeline, incoming)
+        return (internal_client.send if self._relay is None else self._relay.send)(self._pipeline, incoming)

@@ -20,7 +20,7 @@ from bleepstore.iceberg.errors import (
     NoSuchNamespaceException,
     NoSuchWarehouseException,
 )
-from bleepstore.iceberg.names import SEPARATOR, Name
+from bleepstore.iceberg.names import SEPARATOR, Name, key_of
 from bleepstore.iceberg.objects import PAGE_MAX
 from bleepstore.iceberg.pointers import TABLE, VIEW, Kind, Pointer
 from bleepstore.iceberg.shapes import FLAG, NAME, PROPERTIES, TEXTS, all_of, record, such_that
@@ -85,6 +85,7 @@ def namespace_exists(call: Call) -> None:
 
 
 def update_namespace(call: Call) -> S3Response:
+    call.objects.require_replaceable(key_of(call.namespace))
     body = call.body(_UPDATE_NAMESPACE)
     return json_response(
         namespaces.update(call.objects, call.namespace, body.get("updates", {}), body.get("removals", []))
@@ -104,6 +105,7 @@ def list_names(call: Call) -> S3Response:
 
 
 def create(call: Call) -> S3Response:
+    namespaces.load(call.objects, call.namespace)  # a stranger to the namespace is denied before the body is read
     body = call.body(call.kind.create_shape)
     name, commit = (
         Name(call.namespace, body["name"]),
@@ -118,6 +120,8 @@ def create(call: Call) -> S3Response:
 def register(call: Call) -> S3Response:
     body = call.body(_REGISTER)
     name = Name(call.namespace, body["name"])
+    if body.get("overwrite"):
+        call.require_literal()
     loaded = call.catalog.register(name, body["metadata-location"], overwrite=body.get("overwrite", False))
     return _with_access(call, name, loaded)
 
@@ -132,8 +136,11 @@ def exists(call: Call) -> None:
 
 
 def commit(call: Call) -> S3Response:
+    call.objects.require_replaceable(call.name.key)
     body = call.body(call.kind.rules.shape)
     if not tables.is_creation(body):
+        if all("uuid" not in each for each in body.get("requirements", ())):
+            call.require_literal()
         return _result(call.catalog.commit(call.name, body))
     try:
         return _result(call.catalog.create(call.name, body))
@@ -207,6 +214,10 @@ class Operation(NamedTuple):
     path: str
     view: Callable[[Call], S3Response | None]
     kind: Kind = TABLE
+
+    @property
+    def drops(self) -> bool:
+        return self.method == "DELETE" or self.view is unregister
 
     @property
     def effect(self) -> Effect:

@@ -48,7 +48,7 @@ def issue(call: Call) -> S3Response:
     principal = _authenticate(request, access_key, secrets)
     request.posted = principal, ""  # names the caller in the logs
     now_s, session_s = int(time.time()), request.store.features[Vendor].session_s
-    session = issuing.of_user(request.store.identities(), principal, now_s, session_s)
+    session = issuing.of_key(request.store.identities(), principal, now_s, session_s)
     made = issuing.grant(
         request.store, session, "IcebergGetToken", Actor.of(principal, request.remote_address, request.request_id)
     )

@@ -11,7 +11,14 @@ from bleepstore.domain.errors import AccessDenied, S3Error
 from bleepstore.domain.names import shown
 from bleepstore.iceberg import tokens
 from bleepstore.iceberg.call import Call, json_response
-from bleepstore.iceberg.errors import IcebergError, NoSuchWarehouseException, UnsupportedOperationException
+from bleepstore.iceberg.errors import (
+    IcebergError,
+    NoSuchNamespaceException,
+    NoSuchTableException,
+    NoSuchViewException,
+    NoSuchWarehouseException,
+    UnsupportedOperationException,
+)
 from bleepstore.iceberg.operations import GET_TOKEN, OPERATIONS, Operation
 from bleepstore.s3.access.rate_limits import REASONS
 from bleepstore.s3.request import S3Request, S3Response, Target
@@ -22,6 +29,7 @@ from bleepstore.s3.routing.target import decode, parse_query
 
 _BASE: Final = f"{ICEBERG_PREFIX}v1/"
 _SERVICES: Final = ("s3", "s3tables", bearer.TOKENS)
+_ABSENT: Final = (NoSuchNamespaceException, NoSuchTableException, NoSuchViewException)
 _TYPES: Final = {
     400: "BadRequestException", 401: "NotAuthorizedException", 403: "ForbiddenException",
     406: "UnsupportedOperationException", 503: "ServiceUnavailableException",
@@ -31,10 +39,17 @@ _TYPES: Final = {
 def _serve(operation: Operation, path: re.Pattern[str], request: S3Request) -> S3Response:
     found = path.fullmatch(request.target.raw_path)
     assert found is not None, "the request was routed by this pattern"
-    # Some Java clients write a blank as "+". All clients escape a real "+".
-    parameters = {name: decode(raw.replace("+", " ")) for name, raw in found.groupdict().items()}
     request.store.mode.admit(operation.effect)
-    return operation.view(Call(request, parameters, operation.kind)) or S3Response(204)
+    call = Call(request, {name: decode(raw) for name, raw in found.groupdict().items()}, operation.kind)
+    try:
+        return operation.view(call) or S3Response(204)
+    except _ABSENT as error:
+        if "+" not in request.target.raw_path or operation.drops:
+            raise
+        absence = error.with_traceback(None)
+    # Some Java clients write a blank as "+", and escape a real one. Other clients send a real one as it is.
+    call.reinterpret({name: decode(raw.replace("+", " ")) for name, raw in found.groupdict().items()}, absence)
+    return operation.view(call) or S3Response(204)
 
 
 def _refuse(request: S3Request) -> S3Response:

@@ -5,9 +5,9 @@ The caller either signs the request, or passes a pipeline that takes every reque
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import closing
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 from urllib.parse import quote
 
 from bleepstore.domain.errors import S3Error
@@ -29,12 +29,17 @@ class Refused(S3Error):
         vars(self).update(status=status, code=code)
 
 
+class StreamedBody(Protocol):
+    def __iter__(self) -> Iterator[bytes]: ...
+    def close(self) -> None: ...
+
+
 class Stream(NamedTuple):
     """A response, with header names in lower case. The receiver must call `read`, or close `body`."""
 
     status: int
     headers: dict[str, str]
-    body: SentBody
+    body: StreamedBody
 
     def read(self) -> bytes:
         with closing(self.body):

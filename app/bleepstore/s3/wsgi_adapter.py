@@ -21,6 +21,7 @@ from bleepstore.s3.routing.routed import Incoming, Routed
 Environ = dict[str, Any]
 
 TRACKERS: Final = "bleepstore.trackers"  # a list in the environ, if there is middleware (flask_app/middleware.py)
+PIPELINE: Final = "bleepstore.pipeline"  # in the environ of a relayed request, the pipeline that acts as its caller
 
 
 class Closable(Protocol):
@@ -30,7 +31,7 @@ class Closable(Protocol):
 
 def serve_s3(pipeline: Pipeline, environ: Environ, start_response: Callable[..., Any]) -> Iterable[bytes]:
     """Handle a request as a WSGI application does."""
-    incoming = incoming_of(environ)
+    incoming, pipeline = incoming_of(environ), environ.get(PIPELINE, pipeline)
     return respond(*pipeline.handle(incoming, routed_of(environ, incoming)), environ, start_response)
 
 

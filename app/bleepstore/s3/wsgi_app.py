@@ -20,9 +20,11 @@ from typing import TYPE_CHECKING, Any
 
 from bleepstore import runtime
 from bleepstore.observe.health import NOTHING_HERE, SERVICE_HEADERS, HealthChecks, probe_for
+from bleepstore.s3.relay import RELAY, Relay
 from bleepstore.s3.routing.service_paths import (
     ADMIN,
     ADMIN_PAGE,
+    ICEBERG_PREFIX,
     LISTENER,
     START_PAGE,
     asks_service,
@@ -34,6 +36,7 @@ from bleepstore.s3.routing.service_paths import (
     path_of,
     template_of,
 )
+from bleepstore.s3.wsgi_adapter import PIPELINE
 
 if TYPE_CHECKING:
     from bleepstore.s3.fast_path import FastPath
@@ -121,6 +124,7 @@ class WsgiApp:
         self._flask = _LazyApp(partial(make_flask, None))
         self._extended: S3Flask | None = None  # the Flask application, if it has hooks or routes of an extension
         self._hooked: frozenset[str] = frozenset()  # the operations that the fast path leaves alone
+        self._relay: Callable[[Environ], Relay] | None = None  # only with hooks or middleware
         self._administration = None if make_administration is None else _LazyApp(make_administration)
         self._console = None if make_console is None else _LazyApp(make_console)
         self._console_url = console_url
@@ -154,6 +158,10 @@ class WsgiApp:
         if application is None:
             return served
         is_wrapped = served is not self and served is not application
+        if is_wrapped or "wsgi_app" in vars(application):
+            from bleepstore.s3.flask_app.middleware import Outermost
+
+            served = Outermost(served, application.backing.pipeline, self._is_for_s3)
 
         def review(*, logs: bool) -> None:
             operations, causes = application.hooked_operations()
@@ -161,6 +169,8 @@ class WsgiApp:
                 self._extended = application
             if is_wrapped:
                 operations, causes = frozenset(application.s3_rules), ["middleware", *causes]
+            if operations:
+                self._relay = partial(Relay, served, application.app_context)
             if fast_path is not None and (operations or application.own_segments):
                 fast_path.leave_to_wsgi(operations, application.own_segments)
             if fast_path is not None and logs and operations != self._hooked:
@@ -170,13 +180,11 @@ class WsgiApp:
 
         review(logs=logs)
         application.end_setup(partial(review, logs=True))
-        if not is_wrapped and "wsgi_app" not in vars(application):
-            return served
-        from bleepstore.s3.flask_app.middleware import Outermost
-
-        return Outermost(served, application.backing.pipeline, self._is_for_s3)
+        return served
 
     def __call__(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        if PIPELINE in environ:  # whatever its path, it is for S3
+            return self._serve_s3_port(environ, start_response)
         if self._websites is not None:
             bucket = self._websites.bucket_of(environ)
             if bucket is not None and self._extended is not None:
@@ -212,7 +220,8 @@ class WsgiApp:
             start_response("302 Found", [("Location", page), ("Content-Length", "0"), *SERVICE_HEADERS])
             return []
         elif not asks_service(environ, self._domains):
-            return self._serve_s3_port(environ, start_response)
+            relays = self._relay is not None and path.startswith(ICEBERG_PREFIX)
+            return (self._serve_relaying if relays else self._serve_s3_port)(environ, start_response)
         elif self._administration is not None and is_for_admin(environ):
             return self._administration.get()(environ, start_response)
         elif probe is None or self._health is None or self._extended is not None:
@@ -225,12 +234,19 @@ class WsgiApp:
         )
         return [] if environ["REQUEST_METHOD"] == "HEAD" else [body]
 
+    def _serve_relaying(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
+        token = RELAY.set(self._relay and self._relay(environ))
+        try:
+            return self._serve_s3_port(environ, start_response)
+        finally:
+            RELAY.reset(token)
+
     def _serve_s3_port(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         """Serve a request for S3, for another API on its port, or for a route that an extension has added."""
         extended = self._extended
         if extended is None:
             return (self._serve_s3 or self.load().serve_s3)(environ, start_response)
-        if self._own_segment(environ):
+        if self._own_segment(environ) and PIPELINE not in environ:
             return extended.serve_route(environ, start_response)
         return extended.serve_s3(environ, start_response)
 

@@ -170,14 +170,17 @@ class Identities(Records):
             generation = self._generation
             secret_key, session = sessions.read(self.key, self.metadata, access_key, token)
             until_s: float = session.until_s
+            is_of_key = sessions.STAMP in session.values or sessions.BOUND in session.values
             if sessions.STAMP in session.values:
-                principal = self._stamped(access_key, session.values[sessions.STAMP][0], now_s)
-                if principal is not None and principal.origin.expires_ms is not None:
-                    until_s = min(until_s, principal.origin.expires_ms / 1000)
+                principal = of_key = self._stamped(access_key, session.values[sessions.STAMP][0], now_s)
             else:
-                principal = self._read_consistently(lambda: self._of_session(session, access_key))
-            if principal is None:
+                principal = of_key = self._read_consistently(lambda: self._of_session(session, access_key))
+                if sessions.BOUND in session.values:
+                    of_key = self._bound(session, now_s)
+            if principal is None or of_key is None:
                 raise SessionEnded(AWSAccessKeyId=access_key)
+            if of_key.origin.expires_ms is not None and is_of_key:
+                until_s = min(until_s, of_key.origin.expires_ms / 1000)
             found = Credential(access_key, secret_key, principal), until_s
             self._add_to_cache(access_key, token, found, generation)
         credential, until_s = found
@@ -189,6 +192,12 @@ class Identities(Records):
         """Return the principal of an access key, provided that the key still has this stamp."""
         found = self.any_credential(access_key, now_s)
         return found.principal if found is not None and stamps.stamp_of(self, found) == stamp else None
+
+    def _bound(self, session: Session, now_s: float) -> Principal | None:
+        """Return the principal of the key with which a session ends, unless the session lacks a policy of that key."""
+        access_key, stamp = session.values[sessions.BOUND]
+        found = self._stamped(access_key, stamp, now_s)
+        return found if found and all(each in session.limits for each in found.origin.packed_limits) else None
 
     def principal_of(self, session: Session) -> Principal | None:
         """Return the principal of a session that the server itself uses, and that has no token. Nothing is cached."""

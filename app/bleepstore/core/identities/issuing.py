@@ -6,11 +6,13 @@ import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 
-from bleepstore.core.identities import sessions
+from bleepstore.core.identities import sessions, stamps
+from bleepstore.core.identities.directory import Identities
 from bleepstore.core.identities.records import Records
 from bleepstore.core.identities.sessions import Session, SessionCredentials, Ties
 from bleepstore.core.store import Store
 from bleepstore.domain.identities import Actor, Role
+from bleepstore.domain.identity_errors import SessionEnded
 from bleepstore.domain.principals import Origin, PolicyLimits, Principal
 from bleepstore.domain.types import Tags
 
@@ -80,14 +82,21 @@ def session_of(spec: SessionSpec, caller: Principal, now_s: int) -> Session:
     )
 
 
-def of_user(identities: Records, caller: Principal, now_s: int, duration_s: int) -> Session:
-    """Return a session with the rights of a long-term access key, except that it cannot call IAM."""
-    spec = SessionSpec(duration_s, origin_of(identities, caller), user=caller.name, may_call_iam=False)
+def of_key(identities: Identities, caller: Principal, now_s: int, duration_s: int) -> Session:
+    """Return a session that has the rights of a long-term access key, and ends with it. It cannot call IAM.
+
+    Raises: SessionEnded if the key has changed since the caller was authenticated.
+    """
+    key = identities.any_credential(caller.access_key, now_s)
+    if key is None or key.principal.origin.key_epoch != caller.origin.key_epoch:
+        raise SessionEnded(AWSAccessKeyId=caller.access_key)
+    values = {sessions.BOUND: (key.access_key, stamps.stamp_of(identities, key))}
+    spec = SessionSpec(duration_s, origin_of(identities, caller), user=caller.name, values=values, may_call_iam=False)
     return session_of(spec, caller, now_s)
 
 
 def narrowed(
-    identities: Records, caller: Principal, token: str | None, policy: str, now_s: int, duration_s: int
+    identities: Identities, caller: Principal, token: str | None, policy: str, now_s: int, duration_s: int
 ) -> Session:
     """Return a session that may do what both the caller and `policy` allow, and that ends no later than the caller's.
 
@@ -98,7 +107,7 @@ def narrowed(
         _, session = sessions.read(identities.key, identities.metadata, caller.access_key, token)
         until_s = min(until_s, session.until_s)
     if session is None or sessions.STAMP in session.values:  # such a token stands for its key, and ignores limits
-        session = of_user(identities, caller, now_s, duration_s)
+        session = of_key(identities, caller, now_s, duration_s)
     at = session.ties.inherited
     return replace(
         session,

@@ -36,6 +36,7 @@ _GROUPS: Final = "jwt:groups"
 _TIES: Final = "Ties"
 _MEMBERSHIP: Final = "Membership"  # stored likewise: the digest of the groups and policies (see memberships.py)
 STAMP: Final = "Stamp"  # stored likewise, in a token that stands for an access key (see `stamps.delegate`)
+BOUND: Final = "Bound"  # stored likewise, in a session that ends with an access key: that key, and its stamp
 SUBJECT: Final = "Key"  # stored likewise, in a user's session: the `Principal.subject` of the key that has made it
 
 

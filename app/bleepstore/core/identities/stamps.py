@@ -1,4 +1,4 @@
-"""Ties console logins, shared links and long requests to the state of the access key that began them.
+"""Ties console logins, shared links, Iceberg's sessions and long requests to the state of the access key that began them.
 
 Each keeps the key's *stamp*, and is valid only while the key still has it. The stamp changes when the key's user has
 their sessions revoked, and when the key begins a new *epoch*: it is created, disabled (alone or with its user), given

@@ -25,7 +25,7 @@ from bleepstore.s3.outcome import RequestTracker
 from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import S3Request, S3Response
 from bleepstore.s3.response import STATUS_LINES, SentBody, start_line
-from bleepstore.s3.wsgi_adapter import Environ, close_later, incoming_of, note_tracker, routed_of
+from bleepstore.s3.wsgi_adapter import PIPELINE, Environ, close_later, incoming_of, note_tracker, routed_of
 
 if TYPE_CHECKING:
     from bleepstore.s3.web.website import Websites
@@ -61,6 +61,8 @@ class Exchange:
     def __init__(self, app: Any, environ: Environ, website: str | None) -> None:
         self._app = app
         backing: Backing = app.backing
+        if PIPELINE in environ:
+            backing = backing._replace(pipeline=environ[PIPELINE])
         self._backing = backing
         self._environ = environ
         self._website = website

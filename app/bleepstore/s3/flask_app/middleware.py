@@ -16,7 +16,7 @@ from bleepstore.s3.pipeline import Pipeline
 from bleepstore.s3.request import S3Response
 from bleepstore.s3.response import SentBody
 from bleepstore.s3.routing.routed import Incoming
-from bleepstore.s3.wsgi_adapter import TRACKERS, Environ, close_later, incoming_of, respond
+from bleepstore.s3.wsgi_adapter import PIPELINE, TRACKERS, Environ, close_later, incoming_of, respond
 
 _log = logging.getLogger("bleepstore.s3")
 
@@ -64,4 +64,5 @@ class Outermost:
 
     def _track(self, environ: Environ) -> tuple[Incoming, RequestTracker]:
         incoming = incoming_of(environ, reads_body=False)
-        return incoming, track_unhandled(self._pipeline, incoming, *identify(self._pipeline, incoming, None))
+        pipeline = environ.get(PIPELINE, self._pipeline)
+        return incoming, track_unhandled(pipeline, incoming, *identify(pipeline, incoming, None))

@@ -1,13 +1,36 @@
-"""Reads a request's body from a `wsgi.input` that middleware has put in the place of the server's."""
+"""Offers a request's body as `wsgi.input`, and reads it from a stream that middleware has put in that place."""
 
 from __future__ import annotations
 
+import io
 from collections.abc import Callable
-from typing import IO, Final
+from typing import IO, TYPE_CHECKING, Final
 
 from bleepstore.s3.parsing.body import Wire
 
+if TYPE_CHECKING:
+    from _typeshed import WriteableBuffer
+
 READ_BYTES: Final = 1 << 18
+
+
+class WsgiInput(io.RawIOBase):
+    """Adapts a `Wire` to `wsgi.input`, for applications that do not read `environ["bleepstore.body"]`."""
+
+    def __init__(self, wire: Wire) -> None:
+        super().__init__()
+        self._wire = wire
+        self.read_bytes = 0
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: WriteableBuffer) -> int:
+        view = memoryview(buffer).cast("B")
+        received = self._wire.receive(len(view))
+        view[: len(received)] = received
+        self.read_bytes += len(received)
+        return len(received)
 
 
 class StreamWire:

@@ -5,10 +5,8 @@ If the client expects 100 Continue, that response is not sent until the applicat
 
 from __future__ import annotations
 
-import io
 from collections.abc import Callable
 from copy import copy
-from typing import TYPE_CHECKING
 
 from bleepstore.domain.errors import IncompleteBody, RequestTimeout, S3Error
 from bleepstore.server.http.chunks import BodySource, ChunkedDecoder
@@ -17,10 +15,6 @@ from bleepstore.server.http.min_rate import TooSlow
 from bleepstore.server.http.parser import RequestHead
 from bleepstore.server.http.receiver import Disconnected
 from bleepstore.server.http.transport import Transport
-
-if TYPE_CHECKING:
-    from _typeshed import WriteableBuffer
-
 
 LOW_WATER_BYTES = 1 << 18  # the hub waits for this many bytes, or the rest of the body, before a thread reads
 FAST_BYTES = 1 << 16  # after reading this many more bytes, a thread that finds no input may wait BRIEF_WAIT_MS once
@@ -225,22 +219,3 @@ class NoBody:
 
 
 NO_BODY = NoBody()
-
-
-class WsgiInput(io.RawIOBase):
-    """Adapts a `BodyReader` to `wsgi.input`, for applications that do not read `environ["bleepstore.body"]`."""
-
-    def __init__(self, wire: BodyReader | NoBody) -> None:
-        super().__init__()
-        self._wire = wire
-        self.read_bytes = 0
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: WriteableBuffer) -> int:
-        view = memoryview(buffer).cast("B")
-        received = self._wire.receive(len(view))
-        view[: len(received)] = received
-        self.read_bytes += len(received)
-        return len(received)

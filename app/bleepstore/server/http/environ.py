@@ -11,7 +11,8 @@ from functools import lru_cache
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
-from bleepstore.server.http.body import BodyReader, NoBody, WsgiInput
+from bleepstore.s3.parsing.wsgi_input import WsgiInput
+from bleepstore.server.http.body import BodyReader, NoBody
 from bleepstore.server.http.parser import RequestHead
 
 
