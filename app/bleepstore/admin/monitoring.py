@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 import flask
 
 from bleepstore import runtime
-from bleepstore.admin import origins, problems
+from bleepstore.admin import origins, problems, tables
 from bleepstore.admin.call import allowed, call, date
 from bleepstore.admin.errors import NotFound
 from bleepstore.backup import manual, schedule
@@ -75,7 +75,10 @@ def get_status() -> dict[str, Any]:
         "safety_copies": from_metadata(_safety_copies, OSError) if config.makes_safety_copies else None,
     }
     cluster = _cluster()
-    return status | problems.verdict(status, cluster, _nearly_full(parts, cluster), has_nodes=config.is_cluster)
+    of_tables = from_metadata(lambda: " ".join(tables.under_rules()))
+    return status | problems.verdict(
+        status | {"tables": of_tables}, cluster, _nearly_full(parts, cluster), has_nodes=config.is_cluster
+    )
 
 
 @bp.get("/config")

@@ -52,6 +52,8 @@ def _of_store(status: Json) -> Iterator[tuple[str, str]]:
         )
     if count := status["failing_origins"]:
         yield "origins", f"{count} failing origin{'s' * (count > 1)}. `bleepstore admin origin list` has the names."
+    if status.get("tables"):
+        yield "tables", status["tables"]
     if status["tier_problems"]:
         yield "tier", f"Cold tier: {', '.join(status['tier_problems'])}. `bleepstore tier status` gives the cause."
 

@@ -11,6 +11,7 @@ from bleepstore.config import Config
 from bleepstore.core import tasks
 from bleepstore.core.feature import Feature, Parts, Start, Worker
 from bleepstore.core.hooks import OriginAccess
+from bleepstore.core.lifecycle.spared import TableLocations
 from bleepstore.core.store import Store
 from bleepstore.storage.base import ObjectStorage
 
@@ -50,6 +51,7 @@ OF_STORES: Final = (
     Row("tiering.feature:Tiering", lambda config: config.storage.backend == "tiered"),
     Row("origins.feature:OriginsFeature", lambda config: config.storage.origins, tasks.ORIGINS, OriginAccess),
     Row("origins.feature:GatewayFeature", lambda config: config.storage.gateway),
+    Row("iceberg.feature:Tables", provides=TableLocations),
 )
 OF_SERVERS: Final = (
     Row("core.housekeeping:Housekeeping", lambda _: True),

@@ -7,7 +7,8 @@
 | `catalog`, `namespaces` | The operations, as sequences of S3 requests |
 | `names`, `pointers`, `files`, `objects` | The objects and their keys |
 | `tables`, `table_steps`, `views`, `schemas`, `commits`, `shapes` | Iceberg's metadata and the rules for changing it. They do no I/O |
-| `locations`, `expiry` | What a purge or a lifecycle rule would destroy |
+| `locations`, `expiry`, `feature` | What a purge or a lifecycle rule would destroy, and what rules spare |
+| `moves` | Who would keep access to a table that moves to another namespace |
 
 See specs/iceberg.md.
 """

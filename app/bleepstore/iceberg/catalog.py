@@ -10,7 +10,7 @@ from urllib.parse import quote
 from weakref import WeakValueDictionary
 
 from bleepstore.domain.names import shown
-from bleepstore.iceberg import files, locations, moves, names, namespaces, pointers, tables
+from bleepstore.iceberg import expiry, files, locations, moves, names, namespaces, pointers, tables
 from bleepstore.iceberg.errors import (
     AlreadyExistsException,
     BadRequestException,
@@ -72,7 +72,11 @@ class Catalog:
         location = metadata["location"]
         names.check_location(self._bucket, location)
         is_managed = location == default(metadata[kind.uuid_field])
-        return Loaded(Pointer("", 0, location, self._bucket, is_managed, kind), File.of(metadata, kind))
+        pointer = Pointer("", 0, location, self._bucket, is_managed, kind)
+        # Unless the location is in the bucket, the metadata files are in the default one.
+        in_bucket = location if names.key_in(self._bucket, location) else default(metadata[kind.uuid_field])
+        self._require_unreached(name, pointer._replace(location=in_bucket))
+        return Loaded(pointer, File.of(metadata, kind))
 
     def create(self, name: Name, commit: Json) -> Loaded:
         pointer, file = self.stage(name, commit)
@@ -109,6 +113,8 @@ class Catalog:
             pointer = Pointer(
                 f"s3://{bucket}/{key}", number, location, bucket, is_managed, self._kind, current and current.etag
             )
+            if not is_managed:
+                self._require_unreached(name, pointer)
             if self._swap(name, pointer):
                 return self._as_shown(name, Loaded(pointer, file), only_referenced=False)
         raise _busy(name)
@@ -129,6 +135,8 @@ class Catalog:
             folder = files.folder_for(self._bucket, location, self._key_of(name, pointer).rpartition("/")[0])
             is_managed = pointer.is_managed and location == pointer.location
             following = pointer._replace(number=pointer.number + 1, location=location, is_managed=is_managed)
+            if location != pointer.location:
+                self._require_unreached(name, following._replace(file=""), is_new=False)
             if committed := self._publish(name, following, folder, File.of(metadata, kind, earlier)):
                 self._tidy(folder, tables.obsolete_files(base, metadata) if kind is TABLE else [])
                 return committed
@@ -143,6 +151,7 @@ class Catalog:
             if self._kind is TABLE and source.namespace != target.namespace:
                 self._objects.require_replaceable(target.key)  # before the caller learns anything about other users
                 moves.require_closed(self._objects.as_request(), source, target, pointer)
+                self._require_unreached(target, pointer, is_new=False)  # rules would no longer spare its location
             if self._objects.has_hooks:  # they see only the target of a rename
                 self._objects.attempt("DELETE", source.key, "", [IF_UNKNOWN])
             headers = {
@@ -173,7 +182,7 @@ class Catalog:
         """Drop a table, and then delete everything in its location. A denial comes before the first change."""
         for _ in self._attempts(name):
             pointer, file = self.load(name)
-            folder = f"{self._purgeable(name, pointer, file)}/"
+            folder = self._purgeable(name, pointer, file)
             for keys in self._keys_in(folder):
                 self._objects.require_deletable(keys)
             if not self._remove(name, pointer):
@@ -202,20 +211,19 @@ class Catalog:
         return ([item.key for item in page.items()] for page in self._objects.pages(prefix))
 
     def _purgeable(self, name: Name, pointer: Pointer, file: File) -> str:
-        """Return the key of a table's location. Raises: BadRequestException if more than that table may be there."""
+        """Return the prefix of a table's files. Raises: BadRequestException if more than that table may be there."""
         self._require_own(name, pointer)
-        key = names.key_in(self._bucket, pointer.location) or ""
+        folder = locations.managed_folder(name, pointer)
         with _stored(name, pointer):
             properties = file.metadata(self._kind).get("properties", {})
-        # The table's writers can also write its pointer, and must not direct somebody else's purge at other data.
-        if not pointer.is_managed or not names.could_be_default(name.namespace, key):
+        if not folder:
             reason = "the catalogue has not chosen its location for this namespace, so other data may be there"
         elif properties.get(_COLLECTS, "").lower() == "false":
             reason = f"its property {_COLLECTS} is false"
-        elif locations.is_shared(self._objects.store, self._bucket, f"{key}/", name.key):
+        elif locations.is_shared(self._objects.store, self._bucket, folder, name.key):
             reason = "another table or view has files in its location"
         else:
-            return key
+            return folder
         raise BadRequestException(
             f"{name} cannot be purged, because {reason}. Drop it without purging, which keeps its files."
         )
@@ -293,6 +301,9 @@ class Catalog:
                 f"{name} is read-only here. It was copied from the bucket {shown(pointer.bucket)}, and its metadata "
                 "still refers to the files there."
             )
+
+    def _require_unreached(self, name: Name, pointer: Pointer, *, is_new: bool = True) -> None:
+        expiry.require_unreached(self._objects.store, self._bucket, name, pointer, is_new=is_new)
 
     def _require_free(self, name: Name) -> None:
         if (found := pointers.find(self._objects, name)) is not None:

@@ -18,6 +18,7 @@ from bleepstore.auth.authz.resource import bucket_policy
 from bleepstore.core.identities.directory import Identities, tag_values
 from bleepstore.domain.identities import AccessKey, ManagedPolicy, Role
 from bleepstore.domain.policy import identity as identity_policies
+from bleepstore.domain.policy.conditions import Condition
 from bleepstore.domain.policy.model import Policy, Statement
 from bleepstore.domain.principals import ANONYMOUS, Principal
 from bleepstore.domain.types import Bucket
@@ -118,6 +119,15 @@ class _Rule(NamedTuple):
     def denies(self) -> bool:
         return self.statement.denies
 
+    @property
+    def conditions(self) -> set[object]:
+        return {
+            (each.quantifier, each.operator, each.if_exists, each.key, *each.texts)
+            if isinstance(each, Condition)
+            else each
+            for each in self.statement.conditions
+        }
+
     def covers(self, resource: str) -> bool | None:
         """Return None if that depends on a variable which only a request has."""
         unknown: list[str] = []
@@ -144,7 +154,7 @@ class _Rules(NamedTuple):
     allows_all: bool = False
 
     def may_allow(self, resource: str) -> bool:
-        if any(each.denies and not each.statement.conditions and each.covers(resource) for each in self.rules):
+        if any(each.denies and not each.conditions and each.covers(resource) for each in self.rules):
             return False
         return self.allows_all or any(not each.denies and each.covers(resource) is not False for each in self.rules)
 
@@ -157,7 +167,6 @@ class _Rules(NamedTuple):
     def _lacks(self, first: str, second: str, *, denies: bool) -> bool:
         """Return whether a statement with this effect may apply to `first` while none applies to `second`."""
         rules = [each for each in self.rules if each.denies == denies]
-        certain = [each.statement.conditions for each in rules if each.covers(second)]
-        return all(certain) and any(
-            each.covers(first) is not False and each.statement.conditions not in certain for each in rules
-        )
+        certain = [each.conditions for each in rules if each.covers(second)]
+        possible = (each.conditions for each in rules if each.covers(first) is not False)
+        return any(not any(other <= each for other in certain) for each in possible)

@@ -6,10 +6,11 @@ import re
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 
+from bleepstore.core.lifecycle.spared import CATALOG
 from bleepstore.domain.names import KEY_MAX_BYTES, shown
 from bleepstore.iceberg.errors import BadRequestException
 
-ROOT: Final = ".iceberg/"  # the prefix of all pointers and namespaces
+ROOT: Final = CATALOG
 SEPARATOR: Final = "\x1f"  # between the levels of a namespace, in a URL
 PATH_MAX_BYTES: Final = KEY_MAX_BYTES // 2  # of a name with its namespace. Clients need the rest for their files
 

@@ -81,12 +81,15 @@ def find(objects: Objects, name: Name) -> Pointer | None:
     key = name.key
     try:
         stored = objects.get(key, POINTER_MAX_BYTES)
-        if stored is None:
-            return None
-        fields = shapes.checked(shapes.decode(stored.data, key), _SHAPE, key)
+        return stored and decode(stored.data, key, stored.etag)
     except BadRequestException as error:
         raise ServiceFailureException(f"The pointer of {name} is damaged. {error.message}") from None
-    return Pointer._make((*(fields[each] for each in _FIELDS), _KINDS[fields["type"]], stored.etag))
+
+
+def decode(data: bytes, key: str, etag: str) -> Pointer:
+    """Raises: BadRequestException."""
+    fields = shapes.checked(shapes.decode(data, key), _SHAPE, key)
+    return Pointer._make((*(fields[each] for each in _FIELDS), _KINDS[fields["type"]], etag))
 
 
 def require(objects: Objects, name: Name, kind: Kind) -> Pointer:

@@ -19,7 +19,15 @@ from bleepstore.core.commits import commits_to
 from bleepstore.core.feed.describe import op_id, removal_op_id
 from bleepstore.core.lifecycle import transitions
 from bleepstore.core.lifecycle.cursors import DISORDER_MAX_MS, Scan
-from bleepstore.core.lifecycle.rules import Evaluation, LifecycleReport, evaluate, versions_of, written_here_ms
+from bleepstore.core.lifecycle.rules import (
+    Evaluation,
+    LifecycleReport,
+    evaluate,
+    evaluate_bucket,
+    versions_of,
+    written_here_ms,
+)
+from bleepstore.core.lifecycle.spared import Spared, possible_locations
 from bleepstore.core.maintenance import move_copy
 from bleepstore.core.store import Store
 from bleepstore.domain.config import replication
@@ -119,6 +127,8 @@ class BucketWork:
         self._pending: list[DueDeletion] = []
         self._moves: list[DueMove] = []
         self._renewing = renewing
+        self._spared = Spared(store, bucket.name, rules)
+        self._watched: set[str] = set()  # the locations of tables that have got their next recheck
 
     # -- finding the versions to evaluate --------------------------------------------------------------------------
 
@@ -128,6 +138,8 @@ class BucketWork:
             self._seen.clear()
             for each in reminders:
                 yield from self._enqueue(self._due_of_key(each.key))
+                if each.key in possible_locations(each.key):
+                    yield from self._recheck_location(each.key)
             self._flush()
             self._metadata.forget_reminders(self._bucket, reminders)
             yield
@@ -184,6 +196,21 @@ class BucketWork:
             self._record(ABORT, "AbortMultipartUpload", ObjectRecord(upload.key), verdict.rule_id, "S3.DELETE.UPLOAD")
             yield
 
+    def _watch(self, location: str) -> None:
+        """The scans never return to a table's spared files. One recheck a day notices when the table has been dropped."""
+        if location not in self._watched:
+            self._schedule_rechecks([Reminder(self._midnight(self._date_ms + 1), location)])
+            self._watched.add(location)
+
+    def _recheck_location(self, location: str) -> Iterator[None]:
+        if not self._rules.rules:
+            return
+        if self._spared.is_in_use(location):
+            self._watch(location)
+        else:
+            found = evaluate_bucket(self._metadata, self._bucket.name, self._rules, self._day_ms, location)
+            yield from self._enqueue(self._chosen(runtime.paced(found)))
+
     def _schedule_rechecks(self, reminders: list[Reminder]) -> None:
         if reminders:
             self._metadata.remind(self._bucket, reminders)
@@ -214,7 +241,10 @@ class BucketWork:
                 self._schedule_rechecks([Reminder(due_ms, version.key) for due_ms in later])
             follows_late_replica = self._midnight(written_here_ms(version)) > self._midnight(version.modified_ms)
             self._seen[version.key] = newest
-            verdict = due_verdict(verdicts, version.storage_class, self._date_ms)
+            allowed, location = self._spared.without_expiry(version.key, verdicts, self._date_ms)
+            if location:
+                self._watch(location)
+            verdict = due_verdict(allowed, version.storage_class, self._date_ms)
             if verdict is None:
                 if version.attributes.restored is not None:
                     yield DueMove(version, None)

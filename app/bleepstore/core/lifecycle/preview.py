@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from math import inf
 from typing import NamedTuple
 
 from bleepstore.core import iterate
 from bleepstore.core.lifecycle.rules import evaluate_bucket
+from bleepstore.core.lifecycle.spared import Spared
 from bleepstore.core.store import Store
 from bleepstore.domain.config.lifecycle import Action, Configuration, Verdict, due_verdict, upload_abort
 from bleepstore.domain.object_lock import Lock
@@ -24,9 +26,10 @@ class NextAction(NamedTuple):
 
 def next_actions(store: Store, bucket: str, rules: Configuration, prefix: str = "") -> Iterator[NextAction | None]:
     """Yield the next action for each version and incomplete upload below `prefix`, or None if no rule applies to it."""
-    day_ms = store.limits.lifecycle_day_s * 1_000
+    day_ms, spared = store.limits.lifecycle_day_s * 1_000, Spared(store, bucket, rules)
     for version, verdicts, _ in evaluate_bucket(store.metadata, bucket, rules, day_ms, prefix):
-        verdict = _next_verdict(verdicts, version.storage_class, store.date_ms())
+        allowed, _ = spared.without_expiry(version.key, verdicts, inf)
+        verdict = _next_verdict(allowed, version.storage_class, store.date_ms())
         if verdict is None:
             yield None
             continue

@@ -8,6 +8,7 @@ from itertools import groupby
 from typing import NamedTuple
 
 from bleepstore.core import iterate
+from bleepstore.core.lifecycle.spared import CATALOG
 from bleepstore.core.store import Store
 from bleepstore.domain.config import lifecycle
 from bleepstore.domain.config.lifecycle import DOCUMENT, Configuration, Verdict, VersionPosition
@@ -56,7 +57,7 @@ def delete_configuration(store: Store, bucket: Bucket) -> None:
 
 def expiration(store: Store, bucket: Bucket, key: str, size_bytes: int, tags: Tags, modified_ms: int) -> Verdict | None:
     """Return when and by which lifecycle rule an object's current version will expire, or None if it never will."""
-    if DOCUMENT not in bucket.documents:
+    if DOCUMENT not in bucket.documents or key.startswith(CATALOG):
         return None
     rules = configuration(bucket)
     return lifecycle.expiration(rules, key, size_bytes, tags, modified_ms, store.limits.lifecycle_day_s * 1_000)
