@@ -3,6 +3,7 @@
 | Modules | Job |
 |---|---|
 | `wire`, `operations`, `call`, `errors` | The HTTP API |
+| `memory` | What documents count against the memory for transfers |
 | `tokens`, `credentials` | Bearer tokens, and S3 credentials for one table |
 | `catalog`, `namespaces` | The operations, as sequences of S3 requests |
 | `names`, `pointers`, `files`, `objects` | The objects and their keys |

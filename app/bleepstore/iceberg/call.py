@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from codecs import BOM_UTF8
+from collections.abc import Iterator
 from functools import cached_property
 from typing import Final
 
 from bleepstore.domain.errors import S3Error
-from bleepstore.iceberg import files, shapes
+from bleepstore.iceberg import shapes
 from bleepstore.iceberg.catalog import Catalog
+from bleepstore.iceberg.memory import Memory, sized
 from bleepstore.iceberg.names import SEPARATOR, Name, Namespace
 from bleepstore.iceberg.objects import Objects
 from bleepstore.iceberg.pointers import Kind
@@ -17,6 +19,9 @@ from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Request, S3Response
 
 BODY_MAX_BYTES: Final = 16 << 20
+VALUES_MAX: Final = 1_000_000  # enough for 100,000 columns, or 20,000 snapshots
+WORK_PER_BYTE: Final = 16  # checking and applying a request takes so much longer than parsing a file of its size
+_WHAT: Final = "The request"
 
 
 class Call:
@@ -25,6 +30,7 @@ class Call:
     def __init__(self, request: S3Request, parameters: dict[str, str], kind: Kind) -> None:
         self.request, self.kind = request, kind
         self._parameters = parameters
+        self.memory = Memory()
         self._body: Json | None = None
         self._absence: S3Error | None = None
 
@@ -39,11 +45,16 @@ class Call:
 
     @cached_property
     def objects(self) -> Objects:
-        return Objects(self.request, self._parameters["prefix"])
+        return Objects(self.request, self._parameters["prefix"], self.memory)
 
     @property
     def catalog(self) -> Catalog:
-        return Catalog(self.objects, self.kind, self.request.store.now_ms(), self.request.received_bytes)
+        return Catalog(self.objects, self.kind, self.request.store.now_ms(), self.work_bytes)
+
+    @property
+    def work_bytes(self) -> int:
+        """The size of the request, as `sized` counts it."""
+        return WORK_PER_BYTE * self.request.received_bytes
 
     @property
     def namespace(self) -> Namespace:
@@ -53,18 +64,27 @@ class Call:
     def name(self) -> Name:
         return Name(self.namespace, self._parameters[self.kind.title.lower()])
 
-    def body(self, shape: Shape) -> Json:
-        """Read the description of a change. Raises: AccessDenied, BadRequestException, MaxMessageLengthExceeded."""
+    def body(self, shape: Shape, max_bytes: int = BODY_MAX_BYTES) -> Json:
+        """Read the description of a change. Raises: AccessDenied, BadRequestException, SlowDown."""
         if self._body is None:
             self.objects.require_writer()
-            data = read_all(self.request.payload, BODY_MAX_BYTES).removeprefix(BOM_UTF8)
-            self._body = files.sized(
-                16 * len(data), lambda: shapes.checked(shapes.decode(data, "The request"), shape, "The request")
-            )
+            body, _ = self.memory.parse("body", self.read(max_bytes).removeprefix(BOM_UTF8), _WHAT, VALUES_MAX)
+            sized(self.work_bytes, shapes.check_depth, body, _WHAT)
+            self._body = sized(self.work_bytes, shapes.checked, body, shape, _WHAT)
         return self._body
 
+    def read(self, max_bytes: int) -> bytes:
+        """Raises: MaxMessageLengthExceeded, SlowDown."""
+        payload = self.request.payload
+        size_bytes = max_bytes if payload.size_bytes is None else payload.size_bytes
+        if size_bytes <= max_bytes:
+            self.memory.hold("body", 2 * size_bytes)
+        return read_all(payload, max_bytes)
 
-def json_response(value: Json | bytes, status: int = 200, headers: tuple[tuple[str, str], ...] = ()) -> S3Response:
+
+def json_response(
+    value: Json | bytes | Iterator[bytes], status: int = 200, headers: tuple[tuple[str, str], ...] = ()
+) -> S3Response:
     """No response may be cached, because many carry credentials."""
-    body = value if isinstance(value, bytes) else shapes.encode(value)
+    body = shapes.encode(value) if isinstance(value, dict) else value
     return S3Response(status, [*headers, ("Content-Type", "application/json"), ("Cache-Control", "no-store")], body)

@@ -9,8 +9,9 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 from weakref import WeakValueDictionary
 
+from bleepstore.domain.errors import SlowDown
 from bleepstore.domain.names import shown
-from bleepstore.iceberg import expiry, files, locations, moves, names, namespaces, pointers, tables
+from bleepstore.iceberg import expiry, files, locations, moves, names, namespaces, pointers, shapes, tables
 from bleepstore.iceberg.errors import (
     AlreadyExistsException,
     BadRequestException,
@@ -19,6 +20,7 @@ from bleepstore.iceberg.errors import (
     ServiceFailureException,
 )
 from bleepstore.iceberg.files import File
+from bleepstore.iceberg.memory import sized
 from bleepstore.iceberg.names import Name
 from bleepstore.iceberg.objects import IF_UNKNOWN, PAGE_MAX, Objects
 from bleepstore.iceberg.pointers import TABLE, Kind, Pointer
@@ -39,7 +41,7 @@ class Loaded(NamedTuple):
 
 
 class Catalog:
-    """The tables, or the views, of one bucket. `request_bytes` is the size of the request that is being served."""
+    """The tables, or the views, of one bucket. `request_bytes` weighs the request that is being served."""
 
     def __init__(self, objects: Objects, kind: Kind, now_ms: int, request_bytes: int = 0) -> None:
         self._objects, self._bucket, self._kind = objects, objects.bucket, kind
@@ -50,7 +52,9 @@ class Catalog:
 
     def show(self, name: Name, *, only_referenced: bool) -> Loaded:
         """Load for a client. With `only_referenced`, a table has only the snapshots that branches and tags name."""
-        return self._as_shown(name, self.load(name), only_referenced=only_referenced)
+        pointer = pointers.require(self._objects, name, self._kind)
+        loaded = self._open(name, pointer, is_only_sent=not only_referenced and pointer.bucket == self._bucket)
+        return self._as_shown(name, loaded, only_referenced=only_referenced)
 
     def _as_shown(self, name: Name, loaded: Loaded, *, only_referenced: bool) -> Loaded:
         pointer, file = loaded
@@ -61,14 +65,14 @@ class Catalog:
             table = tables.only_referenced(file.metadata(TABLE)) if only_referenced else file.metadata(TABLE)
             if is_copy:  # Spark would otherwise delete the original's files itself, to purge or tidy up the copy
                 table = table | {"properties": table.get("properties", {}) | {_COLLECTS: "false"}}
-            return Loaded(pointer, File.of(table, TABLE, file))
+            return Loaded(pointer, sized(len(file.text), File.of, table, TABLE, file))
 
     def stage(self, name: Name, commit: Json) -> Loaded:
         """Return a new table or view, without storing anything. Its pointer names no file yet."""
         kind, default = self._kind, partial(name.default_location, self._bucket)
         namespaces.load(self._objects, name.namespace)
         self._require_free(name)
-        metadata = files.sized(self._request_bytes, kind.create, commit, self._now_ms, default)
+        metadata = sized(self._request_bytes, kind.create, commit, self._now_ms, default)
         location = metadata["location"]
         names.check_location(self._bucket, location)
         is_managed = location == default(metadata[kind.uuid_field])
@@ -76,7 +80,7 @@ class Catalog:
         # Unless the location is in the bucket, the metadata files are in the default one.
         in_bucket = location if names.key_in(self._bucket, location) else default(metadata[kind.uuid_field])
         self._require_unreached(name, pointer._replace(location=in_bucket))
-        return Loaded(pointer, File.of(metadata, kind))
+        return Loaded(pointer, sized(self._request_bytes, File.of, metadata, kind))
 
     def create(self, name: Name, commit: Json) -> Loaded:
         pointer, file = self.stage(name, commit)
@@ -99,7 +103,9 @@ class Catalog:
         file = files.read(self._objects, key)
         if file is None:
             raise BadRequestException(f"The metadata file {shown(uri, URI_SHOWN_CHARS)} does not exist.")
-        location = file.metadata(self._kind)["location"].rstrip("/") or "/"
+        metadata = file.metadata(self._kind)
+        sized(len(file.text), shapes.check_depth, metadata, "The metadata file")
+        location = metadata["location"].rstrip("/") or "/"
         names.check_location(self._bucket, location)
         bucket = names.bucket_of_original(key, location) or self._bucket
         digits = key.rpartition("/")[2].partition("-")[0]
@@ -121,26 +127,32 @@ class Catalog:
 
     def commit(self, name: Name, request: Json) -> Loaded:
         """Raises: CommitFailedException only if nothing was committed, and CommitStateUnknownException in doubt."""
-        kind = self._kind
         for _ in self._attempts(name):
-            pointer, earlier = loaded = self.load(name)
-            self._require_own(name, pointer)
-            with _stored(name, pointer):
-                base = earlier.metadata(kind)
-            size_bytes = self._request_bytes + len(earlier.text) // 16  # most of the file is not looked at
-            metadata = files.sized(size_bytes, kind.commit, base, request, self._now_ms, pointer.file)
-            if metadata is base:
-                return loaded
-            location = metadata["location"]
-            folder = files.folder_for(self._bucket, location, self._key_of(name, pointer).rpartition("/")[0])
-            is_managed = pointer.is_managed and location == pointer.location
-            following = pointer._replace(number=pointer.number + 1, location=location, is_managed=is_managed)
-            if location != pointer.location:
-                self._require_unreached(name, following._replace(file=""), is_new=False)
-            if committed := self._publish(name, following, folder, File.of(metadata, kind, earlier)):
-                self._tidy(folder, tables.obsolete_files(base, metadata) if kind is TABLE else [])
+            if committed := self._try_commit(name, request):
                 return committed
+            self._objects.memory.release(files.HELD)
         raise _busy(name)
+
+    def _try_commit(self, name: Name, request: Json) -> Loaded | None:
+        kind = self._kind
+        pointer, earlier = loaded = self.load(name)
+        self._require_own(name, pointer)
+        with _stored(name, pointer):
+            base = earlier.metadata(kind)
+        size_bytes = self._request_bytes + len(earlier.text)
+        metadata = sized(size_bytes, kind.commit, base, request, self._now_ms, pointer.file)
+        if metadata is base:
+            return loaded
+        location = metadata["location"]
+        folder = files.folder_for(self._bucket, location, self._key_of(name, pointer).rpartition("/")[0])
+        is_managed = pointer.is_managed and location == pointer.location
+        following = pointer._replace(number=pointer.number + 1, location=location, is_managed=is_managed)
+        if location != pointer.location:
+            self._require_unreached(name, following._replace(file=""), is_new=False)
+        committed = self._publish(name, following, folder, sized(size_bytes, File.of, metadata, kind, earlier))
+        if committed and kind is TABLE:
+            self._tidy(folder, tables.obsolete_files(base, metadata))
+        return committed
 
     def rename(self, source: Name, target: Name) -> None:
         for _ in self._attempts(source):
@@ -228,14 +240,18 @@ class Catalog:
             f"{name} cannot be purged, because {reason}. Drop it without purging, which keeps its files."
         )
 
-    def _open(self, name: Name, pointer: Pointer) -> Loaded:
+    def _open(self, name: Name, pointer: Pointer, *, is_only_sent: bool = False) -> Loaded:
+        def is_outdated() -> bool:
+            return pointers.require(self._objects, name, self._kind).file != pointer.file
+
         for _ in range(ATTEMPTS_MAX):
             with _stored(name, pointer):
-                file = files.read(self._objects, self._key_of(name, pointer))
+                key = self._key_of(name, pointer)
+                file = files.read(self._objects, key, is_only_sent=is_only_sent, is_outdated=is_outdated)
             if file is not None:
                 return Loaded(pointer, file)
             former, pointer = pointer, pointers.require(self._objects, name, self._kind)
-            if pointer.file == former.file:  # otherwise later commits have deleted the file
+            if pointer.file == former.file:  # otherwise later commits have replaced the file
                 break
         raise ServiceFailureException(f"The metadata file of {name} is missing: {shown(pointer.file, URI_SHOWN_CHARS)}")
 
@@ -250,7 +266,7 @@ class Catalog:
         key = files.new_key(folder, pointer.number)
         pointer = pointer._replace(file=f"s3://{self._bucket}/{key}")
         pointer.encode()  # it may be too long
-        version_id = self._objects.put(key, file.text)
+        etag, version_id = self._objects.put(key, file.text)
         try:
             is_swapped = self._swap(name, pointer)
         except Refused:
@@ -259,7 +275,7 @@ class Catalog:
         if not is_swapped and not self._has_happened(name, pointer):
             self._objects.withdraw(key, version_id)
             return None
-        files.remember(self._objects, key, file)
+        files.remember(self._objects, key, etag, file)
         return Loaded(pointer, file)
 
     def _has_happened(self, name: Name, pointer: Pointer) -> bool:
@@ -271,7 +287,7 @@ class Catalog:
             current = pointers.find(self._objects, name)
             if current is None or current.number <= pointer.number or current.kind is not TABLE:
                 return current is not None and current.file == pointer.file
-            file = files.read(self._objects, self._key_of(name, current))
+            file = files.read(self._objects, self._key_of(name, current), is_only_sent=True)
         return file is not None and pointer.file.rpartition("/")[2].encode() in file.text  # in the metadata log
 
     def _swap(self, name: Name, pointer: Pointer) -> bool:
@@ -325,7 +341,7 @@ def _in_doubt(name: Name) -> Iterator[None]:
     """Report a failure of the server as an unknown outcome (I9). Clients would repeat the request after a 503."""
     try:
         yield
-    except Refused as error:
+    except (Refused, SlowDown) as error:
         if error.status < 500 or error.code == "NotImplemented":
             raise
         raise CommitStateUnknownException(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
@@ -11,7 +12,7 @@ from bleepstore.iceberg.errors import BadRequestException, CommitFailedException
 from bleepstore.iceberg.shapes import INT_MAX, NAME, PROPERTIES, TEXTS, UUID, Json, Shape, list_of, record, tagged
 
 LAST_ADDED: Final = -1  # in place of an id: what the same commit has added last
-DEFINITIONS_MAX: Final = 100  # schemas, specs, sort orders and view versions in one commit; each is compared with all
+DEFINITIONS_MAX: Final = 100  # schemas, specs, sort orders and view versions in one commit
 
 # The lists whose items have an id, with the name of that id.
 _IDS: Final = {
@@ -30,6 +31,8 @@ class Draft:
         self._opened: dict[str, dict[Any, Any]] = {}
         self._last_added: dict[str, int] = {}
         self._definitions = 0
+        self._by_essence: dict[str, dict[str, int]] = {}  # the ids of each list's items
+        self.partition_ids: dict[object, int | None] = {}  # by a field's meaning, once a spec has been added
 
     def entries(self, field: str) -> dict[Any, Any]:
         """Return a map, or a list's items by their ids. Changes to the result become part of the draft."""
@@ -38,17 +41,26 @@ class Draft:
             self._opened[field] = dict(stored) if name is None else {each[name]: each for each in stored}
         return self._opened[field]
 
-    def define(self, field: str, item: Json, essence: Callable[[Json], object], first_id: int = 0) -> None:
-        """Add an item under the next id, unless one with the same essence exists."""
+    def define(
+        self, field: str, item: Json, essence: Callable[[Json], object], first_id: int = 0, new_id: int | None = None
+    ) -> None:
+        """Add an item under `new_id` if that is free, or else the next id, unless one with the same essence exists."""
+
+        def digest(each: Json) -> str:
+            return json.dumps(essence(each), sort_keys=True)
+
         self._definitions += 1
         if self._definitions > DEFINITIONS_MAX:
             raise BadRequestException(
                 f"A commit can add at most {DEFINITIONS_MAX} schemas, specs, orders and versions."
             )
-        items, wanted = self.entries(field), essence(item)
-        found = next((number for number, each in items.items() if essence(each) == wanted), None)
-        if found is None:
-            found = max(max(items, default=-1) + 1, first_id)
+        items, wanted = self.entries(field), digest(item)
+        if field not in self._by_essence:
+            self._by_essence[field] = {digest(each): number for number, each in reversed(items.items())}
+        found = self._by_essence[field].get(wanted)
+        if found is None or found not in items or digest(items[found]) != wanted:  # the commit may have removed it
+            found = max(max(items, default=-1) + 1, first_id) if new_id is None or new_id in items else new_id
+            self._by_essence[field][wanted] = found
             if found > INT_MAX:
                 raise BadRequestException(f"No id is left in {field}.")
             items[found] = {**item, _IDS[field]: found}
@@ -118,7 +130,7 @@ def assert_uuid(field: str) -> Step:
 
 
 def add_schema(draft: Draft, schema: Json) -> None:
-    draft.define("schemas", schema, lambda each: (each["fields"], set(each.get("identifier-field-ids", ()))))
+    draft.define("schemas", schema, lambda each: (each["fields"], sorted(set(each.get("identifier-field-ids", ())))))
 
 
 def shared_updates(uuid_field: str) -> dict[str, Step]:

@@ -52,7 +52,8 @@ def load(objects: Objects, namespace: Namespace) -> tuple[Json, str | None]:
     key = names.key_of(namespace)
     stored = objects.get(key, PROPERTIES_MAX_BYTES)
     if stored is not None:
-        return shapes.checked(shapes.decode(stored.data, key), PROPERTIES, key), stored.etag
+        properties, _ = objects.memory.parse("namespace", stored.data, key, 2 * PROPERTIES_MAX_BYTES)
+        return shapes.checked(properties, PROPERTIES, key), stored.etag
     if not _first_keys(objects, namespace):
         raise _missing(namespace)
     return {}, None

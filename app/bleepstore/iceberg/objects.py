@@ -23,6 +23,7 @@ from bleepstore.domain.names import shown
 from bleepstore.domain.types import Lookup
 from bleepstore.domain.xml_text import element
 from bleepstore.iceberg.errors import BadRequestException
+from bleepstore.iceberg.memory import Memory
 from bleepstore.s3 import internal_client
 from bleepstore.s3.access import authorize
 from bleepstore.s3.internal_client import Refused, Stream
@@ -51,8 +52,8 @@ class Stored(NamedTuple):
 class Objects:
     """All methods raise `Refused` for an error response that they do not describe."""
 
-    def __init__(self, request: S3Request, bucket: str) -> None:
-        self.bucket, self.store = bucket, request.store
+    def __init__(self, request: S3Request, bucket: str, memory: Memory) -> None:
+        self.bucket, self.store, self.memory = bucket, request.store, memory
         self._request, self._relay = request, RELAY.get()
         self._pipeline = request.store.features[Pipeline].acting_as(request.principal)
         self._protocols = request.protocols._replace(via="iceberg")
@@ -97,6 +98,11 @@ class Objects:
 
     def get(self, key: str, max_bytes: int) -> Stored | None:
         """Return None if there is no such object. Raises: BadRequestException if it is larger."""
+        found = self.open(key, max_bytes)
+        return found and Stored(found.read(), found.headers["etag"])
+
+    def open(self, key: str, max_bytes: int) -> Stream | None:
+        """Like `get`, but the caller reads or closes the body."""
         try:
             found = self.send("GET", key)
         except Refused as error:
@@ -106,13 +112,13 @@ class Objects:
         if int(found.headers["content-length"]) > max_bytes:
             found.body.close()
             raise BadRequestException(f"The object {shown(key, 1_024)} is larger than {max_bytes:,} bytes.")
-        return Stored(found.read(), found.headers["etag"])
+        return found
 
-    def put(self, key: str, data: bytes) -> str | None:
-        """Return the new version's id, if the bucket has versioning."""
+    def put(self, key: str, data: bytes) -> tuple[str, str | None]:
+        """Return the ETag, and the new version's id if the bucket has versioning."""
         response = self.send("PUT", key, headers=[("content-type", "application/json"), *self._grant], body=data)
         response.read()
-        return response.headers.get("x-amz-version-id")
+        return response.headers["etag"], response.headers.get("x-amz-version-id")
 
     def withdraw(self, key: str, version_id: str | None) -> None:
         """Undo a `put` as far as the caller's rights and the bucket's locks allow."""

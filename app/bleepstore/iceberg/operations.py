@@ -10,7 +10,7 @@ from urllib.parse import unquote
 from bleepstore.core import lookup
 from bleepstore.core.mode import Effect
 from bleepstore.domain.names import shown
-from bleepstore.iceberg import credentials, files, namespaces, pointers, shapes, tables, tokens
+from bleepstore.iceberg import credentials, memory, namespaces, pointers, shapes, tables, tokens
 from bleepstore.iceberg.call import Call, json_response
 from bleepstore.iceberg.catalog import Loaded
 from bleepstore.iceberg.commits import failed
@@ -25,10 +25,11 @@ from bleepstore.iceberg.objects import PAGE_MAX
 from bleepstore.iceberg.pointers import TABLE, VIEW, Kind, Pointer
 from bleepstore.iceberg.shapes import FLAG, NAME, PROPERTIES, TEXTS, all_of, record, such_that
 from bleepstore.s3.internal_client import Refused
-from bleepstore.s3.parsing.body import read_all
 from bleepstore.s3.request import S3Response
 
 REPORT_MAX_BYTES: Final = 1 << 20
+NAMES_MAX_BYTES: Final = 64 << 10  # of a request to register or to rename
+NAMESPACE_MAX_BYTES: Final = 2 * namespaces.PROPERTIES_MAX_BYTES  # of a request to create or to change one
 _WAREHOUSE: Final = re.compile(r"(?:s3[an]?://|arn:aws[\w-]*:s3tables:[^/]*:bucket/)?([^/]+)/?")
 _NAMESPACE: Final = all_of(TEXTS, such_that(bool, "a list of at least one name"))
 _IDENTIFIER: Final = record({"namespace": _NAMESPACE, "name": NAME})
@@ -69,7 +70,7 @@ def _namespaces_in(call: Call, parent: str) -> S3Response:
 
 
 def create_namespace(call: Call) -> S3Response:
-    body = call.body(_CREATE_NAMESPACE)
+    body = call.body(_CREATE_NAMESPACE, NAMESPACE_MAX_BYTES)
     created = {"namespace": body["namespace"], "properties": body.get("properties", {})}
     response = json_response(created)
     namespaces.create(call.objects, tuple(body["namespace"]), created["properties"])
@@ -86,7 +87,7 @@ def namespace_exists(call: Call) -> None:
 
 def update_namespace(call: Call) -> S3Response:
     call.objects.require_replaceable(key_of(call.namespace))
-    body = call.body(_UPDATE_NAMESPACE)
+    body = call.body(_UPDATE_NAMESPACE, NAMESPACE_MAX_BYTES)
     return json_response(
         namespaces.update(call.objects, call.namespace, body.get("updates", {}), body.get("removals", []))
     )
@@ -107,10 +108,7 @@ def list_names(call: Call) -> S3Response:
 def create(call: Call) -> S3Response:
     namespaces.load(call.objects, call.namespace)  # a stranger to the namespace is denied before the body is read
     body = call.body(call.kind.create_shape)
-    name, commit = (
-        Name(call.namespace, body["name"]),
-        files.sized(16 * call.request.received_bytes, call.kind.creation, body),
-    )
+    name, commit = Name(call.namespace, body["name"]), memory.sized(call.work_bytes, call.kind.creation, body)
     if body.get("location"):
         commit["updates"].append({"action": "set-location", "location": body["location"]})
     is_staged = call.kind is TABLE and body.get("stage-create")
@@ -118,7 +116,7 @@ def create(call: Call) -> S3Response:
 
 
 def register(call: Call) -> S3Response:
-    body = call.body(_REGISTER)
+    body = call.body(_REGISTER, NAMES_MAX_BYTES)
     name = Name(call.namespace, body["name"])
     if body.get("overwrite"):
         call.require_literal()
@@ -128,6 +126,7 @@ def register(call: Call) -> S3Response:
 
 def load(call: Call) -> S3Response:
     loaded = call.catalog.show(call.name, only_referenced=_choice(call, "snapshots", "all", "refs") == "refs")
+    call.memory.admit(loaded.file.text)
     return _with_access(call, call.name, loaded)
 
 
@@ -151,7 +150,7 @@ def commit(call: Call) -> S3Response:
 
 
 def rename(call: Call) -> None:
-    body = call.body(_RENAME)
+    body = call.body(_RENAME, NAMES_MAX_BYTES)
     call.catalog.rename(*(Name(tuple(body[end]["namespace"]), body[end]["name"]) for end in ("source", "destination")))
 
 
@@ -176,13 +175,16 @@ def load_credentials(call: Call) -> S3Response:
 def report_metrics(call: Call) -> None:
     """The report is discarded."""
     exists(call)
-    read_all(call.request.payload, REPORT_MAX_BYTES)
+    call.read(REPORT_MAX_BYTES)
 
 
 def _result(loaded: Loaded, more: shapes.Json | None = None) -> S3Response:
     """Embed the metadata file as it is."""
     fields = shapes.encode({"metadata-location": loaded.pointer.file or None, **(more or {})})
-    return json_response(b'%b,"metadata":%b}' % (fields[:-1], loaded.file.text))
+    before = b'%b,"metadata":' % fields[:-1]
+    response = json_response(memory.embedding(before, loaded.file.text, b"}"))
+    response.content_length = len(before) + len(loaded.file.text) + 1
+    return response
 
 
 def _with_access(call: Call, name: Name, loaded: Loaded) -> S3Response:

@@ -31,6 +31,8 @@ from bleepstore.iceberg.shapes import (
 
 DEPTH_MAX: Final = 32  # of nested types. Each takes up to three levels of JSON, and some parsers stop at 128
 PATH_MAX_CHARS: Final = 1_024  # each column inside a struct repeats the name of that struct
+PATHS_MAX_CHARS: Final = 16 << 20  # of all columns of a schema
+TRANSFORMS_MAX: Final = 1_000  # the fields of a partition spec or a sort order
 _POSITIVE: Final = "[1-9][0-9]{0,8}"
 _TIMESTAMPS: Final = frozenset({"timestamp", "timestamptz", "timestamp_ns", "timestamptz_ns"})
 _TRUNCATED: Final = frozenset({"int", "long", "decimal", "string", "binary"})
@@ -105,7 +107,10 @@ def columns(schema: Json, version: int = 3) -> dict[int, Column]:
     """Return a schema's columns by id. Raises: BadRequestException unless the schema is valid in this format version."""
     found: dict[int, Column] = {}
     names: set[str] = set()
+    chars = 0
     for column in _walk(schema, "", is_required=True, is_repeated=False):
+        if (chars := chars + len(column.name)) > PATHS_MAX_CHARS:
+            raise BadRequestException(f"The columns' names, with their parents, exceed {PATHS_MAX_CHARS:,} characters.")
         problem = ""
         if column.id in found or column.name in names:
             problem = "has the id or the name of another"
@@ -122,6 +127,12 @@ def columns(schema: Json, version: int = 3) -> dict[int, Column]:
                 f"The identifier field {each} must be a required primitive column outside lists and maps, and no float."
             )
     return found
+
+
+def check_length(definition: Json) -> None:
+    """Raise BadRequestException if a new partition spec or sort order has too many fields."""
+    if len(definition["fields"]) > TRANSFORMS_MAX:
+        raise BadRequestException(f"A partition spec or a sort order can have at most {TRANSFORMS_MAX:,} fields.")
 
 
 def check_sources(definition: Json, known: dict[int, Column]) -> None:

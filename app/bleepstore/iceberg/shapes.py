@@ -16,6 +16,8 @@ from bleepstore.iceberg.errors import BadRequestException
 Json = dict[str, Any]
 Shape = Callable[[Any], object]
 
+DEPTH_MAX: Final = 128  # of objects and lists. Some parsers stop there
+
 _ENCODER: Final = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), check_circular=False)
 
 
@@ -30,10 +32,32 @@ class Mismatch(Exception):
         return self
 
 
+def count_values(data: bytes, what: str, values_max: int) -> int:
+    """Count the names and values of a text without parsing it. An object or a list counts twice.
+
+    Punctuation inside strings counts too. Raises: BadRequestException.
+    """
+    count = data.count(b",") + data.count(b":") + 2 * (data.count(b"{") + data.count(b"["))
+    if count > values_max:
+        raise BadRequestException(f"{what} has more than {values_max:,} names and values.")
+    return count
+
+
+def check_depth(value: Json, what: str) -> None:
+    """Raises: BadRequestException."""
+    level: list[Any] = [value]
+    for _ in range(DEPTH_MAX):
+        inside = (inner for each in level for inner in (each.values() if type(each) is dict else each))
+        level = [each for each in inside if type(each) in (dict, list)]
+        if not level:
+            return
+    raise BadRequestException(f"{what} is nested more than {DEPTH_MAX} levels deep.")
+
+
 def decode(data: bytes, what: str) -> Json:
     """Return the object in a JSON text. `what` names the text. Raises: BadRequestException."""
     try:
-        value = json.loads(data.decode())
+        value = json.loads(data.decode(), object_hook=lambda each: each)  # other threads can run during the hook
     except (ValueError, RecursionError) as error:
         raise BadRequestException(f"{what} is not valid JSON: {error}.") from None
     return checked(value, OBJECT, what)

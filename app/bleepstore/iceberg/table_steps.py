@@ -98,11 +98,15 @@ def _add_schema(draft: Draft, update: Json) -> None:
 
 
 def _add_spec(draft: Draft, update: Json) -> None:
+    schemas.check_length(update["spec"])
+
     def meaning(field: Json) -> object:
         return *schemas.sources(field), field["transform"]
 
-    stored = draft.entries("partition-specs").values()
-    earlier = {meaning(field): field.get("field-id") for spec in stored for field in spec["fields"]}
+    earlier = draft.partition_ids
+    if not earlier:
+        stored = draft.entries("partition-specs").values()
+        earlier |= {meaning(field): field.get("field-id") for spec in stored for field in spec["fields"]}
     last_id, fields = draft.fields["last-partition-id"], []
     for field in update["spec"]["fields"]:
         fields.append({"field-id": earlier.get(meaning(field)) or last_id + 1, **field})
@@ -111,14 +115,15 @@ def _add_spec(draft: Draft, update: Json) -> None:
         raise BadRequestException("Two fields of a partition spec have the same name or id.")
     spec = checked(update["spec"] | {"fields": fields}, schemas.SPEC, "The partition spec")
     draft.fields["last-partition-id"] = last_id
+    earlier |= {meaning(field): field["field-id"] for field in fields}
     draft.define("partition-specs", spec, lambda each: [(meaning(field), field["name"]) for field in each["fields"]])
 
 
 def _add_order(draft: Draft, update: Json) -> None:
     order = update["sort-order"]
-    if not order["fields"]:
-        draft.entries("sort-orders").setdefault(0, order | {"order-id": 0})  # the id is reserved for "unsorted"
-    draft.define("sort-orders", order, lambda each: each["fields"], first_id=1)
+    schemas.check_length(order)
+    reserved = None if order["fields"] else 0  # for "unsorted"
+    draft.define("sort-orders", order, lambda each: each["fields"], first_id=1, new_id=reserved)
 
 
 def _use(field: str, name: str) -> Step:

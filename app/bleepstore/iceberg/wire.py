@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from contextlib import closing
 from functools import partial
 from typing import Final
 
@@ -41,15 +42,20 @@ def _serve(operation: Operation, path: re.Pattern[str], request: S3Request) -> S
     assert found is not None, "the request was routed by this pattern"
     request.store.mode.admit(operation.effect)
     call = Call(request, {name: decode(raw) for name, raw in found.groupdict().items()}, operation.kind)
+    with closing(call.memory):
+        return _answer(operation, call, found.groupdict()) or S3Response(204)
+
+
+def _answer(operation: Operation, call: Call, raw_parameters: dict[str, str]) -> S3Response | None:
     try:
-        return operation.view(call) or S3Response(204)
+        return operation.view(call)
     except _ABSENT as error:
-        if "+" not in request.target.raw_path or operation.drops:
+        if "+" not in call.request.target.raw_path or operation.drops:
             raise
         absence = error.with_traceback(None)
     # Some Java clients write a blank as "+", and escape a real one. Other clients send a real one as it is.
-    call.reinterpret({name: decode(raw.replace("+", " ")) for name, raw in found.groupdict().items()}, absence)
-    return operation.view(call) or S3Response(204)
+    call.reinterpret({name: decode(raw.replace("+", " ")) for name, raw in raw_parameters.items()}, absence)
+    return operation.view(call)
 
 
 def _refuse(request: S3Request) -> S3Response:

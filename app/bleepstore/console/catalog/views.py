@@ -5,6 +5,7 @@ The parameter `path` is the key of a namespace or a pointer, without the catalog
 
 from __future__ import annotations
 
+from contextlib import closing
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple, cast
 from urllib.parse import quote
@@ -25,9 +26,10 @@ from bleepstore.s3.routing.service_paths import ICEBERG_PREFIX
 from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
-    from bleepstore.iceberg import files, names, pointers
+    from bleepstore.iceberg import files, memory, names, pointers
 else:
     files = LazyModule("bleepstore.iceberg.files")
+    memory = LazyModule("bleepstore.iceberg.memory")
     names = LazyModule("bleepstore.iceberg.names")
     pointers = LazyModule("bleepstore.iceberg.pointers")
 
@@ -110,7 +112,10 @@ def _entry(folder: str, key: str, pointer: Version | None) -> Entry | None:
 def _load(target: str, skipped_snapshots: int) -> description.Description:
     with reworded({"Internal Server Error": _DAMAGED}):
         response = gateway.s3("GET", target).content
-    return files.sized(len(response), description.describe, response, skipped_snapshots)
+    with closing(memory.Memory()) as held:
+        held.hold(files.HELD, len(response))  # counted while it waits for the rest
+        held.hold(files.HELD, files.HELD_BYTES_PER_BYTE * len(response))
+        return memory.sized(len(response), description.describe, response, skipped_snapshots)
 
 
 def _name_of(path: str) -> str | None:
