@@ -32,6 +32,7 @@ from bleepstore.admin import (
     reports,
     requests,
     roles,
+    tables,
     trash,
     users,
 )
@@ -51,7 +52,7 @@ from bleepstore.s3.wsgi_adapter import incoming_of
 
 BLUEPRINTS: Final = (
     monitoring.bp, cluster.bp, users.bp, groups.bp, policies.bp, credentials.bp, buckets.bp, replication.bp, events.bp, reports.bp,
-    access.bp, audit.bp, declared.bp, origins.bp, history.bp, trash.bp, roles.bp, requests.bp,
+    access.bp, audit.bp, declared.bp, origins.bp, history.bp, trash.bp, roles.bp, requests.bp, tables.bp,
 )  # fmt: skip
 _FALLBACK: Final = "nothing_here"
 

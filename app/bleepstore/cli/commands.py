@@ -31,6 +31,7 @@ SUMMARIES: Final = {
     "du": "Show the size of each folder, with old versions and unfinished uploads apart.",
     "query": "Run SQL on the keys, sizes, tags and metadata of objects.",
     "lifecycle": "Inspect lifecycle rules.",
+    "table": "Bring back a dropped Iceberg table.",
     "clock": "Compare the store's date, which governs object locks and expiry, with the wall clocks.",
     "backup": "Back up all data to a directory or an S3 bucket while the server runs.",
     "restore": "Restore a backup or a safety copy into an empty data directory, database or cluster.",

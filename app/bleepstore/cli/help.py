@@ -13,7 +13,7 @@ from bleepstore.util.logins import masked
 
 SUBJECTS: Final = {
     "Run a server": ("serve", "server", "config", "healthcheck"),
-    "Manage users and data": ("admin", "du", "query", "presign", "mv", "move-bucket", "lifecycle"),
+    "Manage users and data": ("admin", "du", "query", "presign", "mv", "move-bucket", "lifecycle", "table"),
     "Back up and migrate": ("backup", "restore", "confirm-restore", "safety-copies", "export", "import", "migrate"),
     "Check and repair": ("fsck", "scrub", "sweep", "salvage", "clock", "reset-identity-key"),
     "Manage disks, tiers and nodes": ("disk", "tier", "cluster"),

@@ -9,6 +9,7 @@
 | `names`, `pointers`, `files`, `objects` | The objects and their keys |
 | `tables`, `table_steps`, `views`, `schemas`, `commits`, `shapes` | Iceberg's metadata and the rules for changing it. They do no I/O |
 | `locations`, `expiry`, `feature` | What a purge or a lifecycle rule would destroy, and what rules spare |
+| `undrop` | Brings a dropped table back |
 | `moves` | Who would keep access to a table that moves to another namespace |
 
 See specs/iceberg.md.

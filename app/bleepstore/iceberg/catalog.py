@@ -92,8 +92,11 @@ class Catalog:
             raise _busy(name)
         return created
 
-    def register(self, name: Name, uri: str, *, overwrite: bool) -> Loaded:
-        """Adopt a metadata file. With `overwrite`, a table that has this name is dropped in the same step."""
+    def register(self, name: Name, uri: str, *, overwrite: bool, former: Pointer | None = None) -> Loaded:
+        """Adopt a metadata file. With `overwrite`, a table that has this name is dropped in the same step.
+
+        `former` is the pointer that the table had before it was dropped.
+        """
         namespaces.load(self._objects, name.namespace)
         if not overwrite:
             self._require_free(name)
@@ -115,11 +118,12 @@ class Catalog:
             if current is not None and not (overwrite and current.kind is self._kind):
                 raise self._taken(name, current)
             # Going back to an earlier file of the same table leaves the location as safe to purge as it was.
-            is_managed = current is not None and current.is_managed and current.location == location
+            earlier = current or former
+            is_managed = earlier is not None and earlier.is_managed and earlier.location == location
             pointer = Pointer(
                 f"s3://{bucket}/{key}", number, location, bucket, is_managed, self._kind, current and current.etag
             )
-            if not is_managed:
+            if not locations.managed_folder(name, pointer):
                 self._require_unreached(name, pointer)
             if self._swap(name, pointer):
                 return self._as_shown(name, Loaded(pointer, file), only_referenced=False)

@@ -45,15 +45,7 @@ def add_command(top: Commands, text: str) -> None:
     commands = top.group("admin", text)
 
     def group(name: str = "", text: str = "") -> Add:
-        inner = commands.group(name, text, description=text) if name else commands
-
-        def add_to_group(name: str, action: Action, text: str, arguments: str = "") -> argparse.ArgumentParser:
-            parser = inner.add(name, partial(_run, action), text, arguments)
-            if inner.may_run(name):
-                _add_options(parser)
-            return parser
-
-        return add_to_group
+        return adding_to(commands.group(name, text, description=text) if name else commands)
 
     _add_state(group())
     add_watching(group())
@@ -71,6 +63,18 @@ def add_command(top: Commands, text: str) -> None:
     add_events(group)
     reports.add_reports(group("reports", "Inspect and run the inventories and analytics exports of buckets."))
     add_replication(group("replication", "Manage remote targets, and follow the replication of buckets."))
+
+
+def adding_to(commands: Commands) -> Add:
+    """Return the function that adds a command which talks to the administration API."""
+
+    def add(name: str, action: Action, text: str, arguments: str = "") -> argparse.ArgumentParser:
+        parser = commands.add(name, partial(_run, action), text, arguments)
+        if commands.may_run(name):
+            _add_options(parser)
+        return parser
+
+    return add
 
 
 def _add_options(parser: argparse.ArgumentParser) -> None:
