@@ -42,6 +42,7 @@ tags:
   - {name: Replication}
   - {name: Rewind and fork, description: "The caller also needs the S3 permissions for each key. Poll GetBucketJob until `ended` is set, and check `state` and `obstacles`."}
   - {name: Trash, description: "What a bucket has lost. Only root sees the trash of a deleted bucket."}
+  - {name: Tables, description: Iceberg tables.}
   - {name: Origins, description: "Buckets that serve existing data. After a request, poll GetBucketOrigin until `pending` is null, and check `refusal` and `state`."}
   - {name: Declared state, description: "Only the root user may call these, except to apply policies, users and keys."}
 
@@ -1285,6 +1286,29 @@ paths:
           description: Done.
           content:
             application/json: {schema: {$ref: '#/components/schemas/EmptiedTrash'}}
+        '400': {$ref: '#/components/responses/Error'}
+        '404': {$ref: '#/components/responses/Error'}
+        '409': {$ref: '#/components/responses/Error'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /admin/buckets/{bucket}/tables/undrop:
+    parameters:
+      - {$ref: '#/components/parameters/bucket'}
+    post:
+      operationId: UndropTable
+      tags: [Tables]
+      summary: UndropTable
+      description: Brings back one dropped table. If the response has `first`, run that job, and send the request again.
+      x-iam-action: [admin:RestoreTrash, admin:RewindBucket]
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/NewUndrop'}}
+      responses:
+        '200':
+          description: Found.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Undrop'}}
         '400': {$ref: '#/components/responses/Error'}
         '404': {$ref: '#/components/responses/Error'}
         '409': {$ref: '#/components/responses/Error'}
@@ -2735,6 +2759,36 @@ components:
         before: {type: [string, 'null'], format: date-time}
         next: {type: [string, 'null'], description: 'It can be set although `entries` is 0.'}
         warnings: {type: array, items: {type: string}, description: Where data of these keys may remain.}
+
+    NewUndrop:
+      type: object
+      additionalProperties: false
+      required: [namespace, name]
+      properties:
+        namespace: {type: array, minItems: 1, items: {type: string}}
+        name: {type: string}
+        from: {type: [string, 'null'], description: 'The URI of its location or of a metadata file. By default, the table that last had the name.'}
+        dry_run: {type: boolean}
+
+    Undrop:
+      type: object
+      additionalProperties: false
+      required: [undropped, source, location, metadata_location, dropped, first, warnings]
+      properties:
+        undropped: {type: boolean, description: 'False in a dry run, and while `first` is set.'}
+        source: {enum: [files, trash, versions]}
+        location: {type: string}
+        metadata_location: {type: string}
+        dropped: {type: [string, 'null'], format: date-time, description: Null if only its files are left.}
+        first:
+          type: [object, 'null']
+          description: The job that restores the missing files.
+          additionalProperties: false
+          required: [path, body]
+          properties:
+            path: {enum: [trash/restore, rewind], description: "Below the bucket's path."}
+            body: {type: object}
+        warnings: {type: array, items: {type: string}}
 
     ThawedBucket:
       type: object

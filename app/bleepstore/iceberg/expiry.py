@@ -40,7 +40,7 @@ def require_unreached(store: Store, bucket: str, name: Name, pointer: Pointer, *
     """Raise BadRequestException if a rule selects a table's folders, or the pointer of one that `is_new`."""
     found = lookup.bucket(store, bucket)
     for rule in _expiring(configuration(found)) if DOCUMENT in found.documents else ():
-        if _reaches(rule, [*locations.folders_of(pointer), *[name.key] * is_new]):
+        if _reaches(rule, [*locations.places_of(pointer), *[name.key] * is_new]):
             raise BadRequestException(
                 f'The lifecycle rule "{rule.id}" expires objects where {name} would be, and Iceberg needs its files at '
                 f'any age. Narrow the rule, whose prefix is "{rule.filter.prefix or ""}", or choose another place.'
@@ -72,7 +72,7 @@ def reached(store: Store, rules: Configuration, tables: Iterable[Listed]) -> Ite
         (name, row), pointer = table, None
         with suppress(S3Error):  # an unreadable pointer must not hide the warnings about the others
             pointer = store.features[Locations].pointer_at(store, row)
-        folders, spared = locations.folders_of(pointer), pointer and locations.managed_folder(name, pointer)
+        folders, spared = locations.places_of(pointer), pointer and locations.managed_folder(name, pointer)
         exposed = [each for each in folders if not (spared and each.startswith(spared))]
         for rule in expiring:
             if rule.filter.takes(row.key, row.size_bytes, row.tags) or _reaches(rule, folders):

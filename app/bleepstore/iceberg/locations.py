@@ -86,7 +86,13 @@ def read(store: Store, version: Version) -> Pointer | None:
         return None
 
 
-def folders_of(pointer: Pointer | None) -> list[str]:
+def folders_of(store: Store, bucket: str, key: str) -> list[str]:
+    """Return the `places_of` the pointer with this key. Raises: S3Error."""
+    version = store.metadata.look_up(bucket, key, inline=True).version
+    return places_of(version and read(store, version))
+
+
+def places_of(pointer: Pointer | None) -> list[str]:
     """Return a pointer's location and the folder of its metadata file, if they are in its bucket.
 
     A fork or a replica has the same keys under another name.
@@ -114,4 +120,4 @@ def is_shared(store: Store, bucket: str, folder: str, own_key: str) -> bool:
     others = (
         store.features[Locations].pointer_at(store, row) for _, row in listed(store, bucket) if row.key != own_key
     )
-    return any(found.startswith(folder) for each in others for found in folders_of(each))
+    return any(found.startswith(folder) for each in others for found in places_of(each))

@@ -50,7 +50,7 @@ def find(objects: Objects, name: Name, chosen: str | None) -> Dropped:
         return _of_file(objects, name, key)
     for found in _lost_pointers(objects, name):
         own = names.key_in(found.pointer.bucket, found.pointer.location)
-        if key in (None, own) and _is_unused(objects, name, locations.folders_of(found.pointer)):
+        if key in (None, own) and _is_unused(objects, name, locations.places_of(found.pointer)):
             return found
     default = re.compile(f"{re.escape(names.path_of((*name.namespace, name.name)))}-[0-9a-f]{{12}}/")
     pages = objects.pages(f"{names.path_of((*name.namespace, name.name))}-", ("delimiter", "/"))
@@ -88,7 +88,7 @@ def losses(objects: Objects, found: Dropped) -> list[Source]:
 
 def prefix_of(found: Dropped) -> str:
     """Return the folder that has a table's files."""
-    return locations.folders_of(found.pointer)[0]
+    return locations.places_of(found.pointer)[0]
 
 
 def publish(objects: Objects, name: Name, found: Dropped) -> list[str]:
@@ -101,7 +101,7 @@ def publish(objects: Objects, name: Name, found: Dropped) -> list[str]:
     catalog = Catalog(objects, pointer.kind, objects.store.now_ms())
     table = catalog.register(name, uri, overwrite=False, former=pointer).file.metadata(pointer.kind)
     current = (each for each in table.get("snapshots", ()) if each["snapshot-id"] == table.get("current-snapshot-id"))
-    summary = next(current, {}).get("summary")
+    summary = next((each.get("summary") for each in current), None)
     total = str(summary.get("total-data-files")) if isinstance(summary, dict) else ""
     if not (total.isascii() and total.isdigit() and len(total) < 10):
         return []
@@ -129,7 +129,7 @@ def _lost_pointers(objects: Objects, name: Name) -> Iterator[Dropped]:
         authorize.require(request, "s3:GetObject" if source == "trash" else "s3:GetObjectVersion", name.key, row)
         version = store.metadata.look_up(row.bucket, row.key, row.version_id, inline=True).version
         pointer = version and locations.read(store, version)
-        if pointer and locations.folders_of(pointer):
+        if pointer and locations.places_of(pointer):
             yield Dropped(pointer, source, dropped_ms)
 
 

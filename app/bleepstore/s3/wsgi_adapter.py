@@ -31,8 +31,9 @@ class Closable(Protocol):
 
 def serve_s3(pipeline: Pipeline, environ: Environ, start_response: Callable[..., Any]) -> Iterable[bytes]:
     """Handle a request as a WSGI application does."""
-    incoming, pipeline = incoming_of(environ), environ.get(PIPELINE, pipeline)
-    return respond(*pipeline.handle(incoming, routed_of(environ, incoming)), environ, start_response)
+    incoming = incoming_of(environ)
+    serving: Pipeline = environ.get(PIPELINE, pipeline)
+    return respond(*serving.handle(incoming, routed_of(environ, incoming)), environ, start_response)
 
 
 def respond(

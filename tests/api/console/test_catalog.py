@@ -27,7 +27,11 @@ def text_of(response) -> str:
 
 
 def warnings_in(text: str) -> dict[str, str]:
-    return dict(re.findall(r'rule "(.*?)" would destroy (.*?)\. Iceberg', text))
+    """Return the tables that each rule would destroy, and then in brackets those that it reaches but spares."""
+    found: dict[str, str] = {}
+    for rule, verb, tables in re.findall(r'rule "(.*?)" (would destroy|reaches) (.*?)\. I', text):
+        found[rule] = f"{found.get(rule, '')} {f'({tables})' if verb == 'reaches' else tables}".strip()
+    return found
 
 
 def under(prefix: str) -> dict[str, object]:
@@ -167,12 +171,12 @@ def test_only_rules_that_expire_pointers_or_files_are_warned_of(site, root):
         old_versions={"Expiration": None, "NoncurrentVersionExpiration": {"NoncurrentDays": 1}},
     )
     expected = {
-        "everything": "sales.damaged, sales.moved, sales.orders",
-        "dated": "sales.orders",
-        "pointer": "sales.orders",
+        "everything": "sales.moved (sales.damaged, sales.orders)",
+        "dated": "(sales.orders)",
+        "pointer": "(sales.orders)",
         "inside": "sales.moved",
-        "large": "sales.moved, sales.orders",
-        "tagged": "sales.damaged",
+        "large": "sales.moved (sales.orders)",
+        "tagged": "(sales.damaged)",
     }
     for path in (at(lake.bucket, "/settings/lifecycle"), at(lake.bucket, "/tables")):
         assert warnings_in(text_of(root.get(path))) == expected
@@ -186,14 +190,14 @@ def test_only_rules_that_expire_pointers_or_files_are_warned_of(site, root):
 def test_a_fork_is_warned_of_its_own_rules(site, root, lake):
     BucketJobs(site.server).fork(lake.bucket, fork := unique("fork"))
     page = root.post(at(fork, "/settings/lifecycle/preview"), name="new", prefix="staff/", objects="30")
-    assert warnings_in(text_of(page)) == {"new": "staff.wages"}
+    assert warnings_in(text_of(page)) == {"new": "(staff.wages)"}
 
 
 def test_the_preview_of_a_new_rule_warns(root, lake):
     def previewed(prefix):
         return root.post(at(lake.bucket, "/settings/lifecycle/preview"), name="new", prefix=prefix, objects="30")
 
-    assert warnings_in(text_of(previewed("staff/"))) == {"new": "staff.wages"}
+    assert warnings_in(text_of(previewed("staff/"))) == {"new": "(staff.wages)"}
     assert ("danger" in previewed("staff/").text, "danger" in previewed("logs/").text) == (True, False)
 
 
@@ -207,7 +211,7 @@ def test_warnings_name_only_what_the_visitor_may_see(site):
     listing, rules = allow("s3:ListBucket", arn), allow("s3:GetLifecycleConfiguration", arn)
     reading = allow("s3:GetObject", f"{arn}/.iceberg/a/*")
     for statements, page, expected in (
-        ((listing, rules, reading), "/tables", {"everything": "a.open"}),
+        ((listing, rules, reading), "/tables", {"everything": "(a.open)"}),
         ((listing, reading), "/tables", {}),
         ((rules, reading), "/settings/lifecycle", {}),
     ):
@@ -217,13 +221,13 @@ def test_warnings_name_only_what_the_visitor_may_see(site):
 @pytest.mark.full
 def test_a_large_catalogue_is_paged_and_checked_in_part(site, root):
     lake = Lake(site, "a")
-    for number in range(ENTRIES_MAX):
+    for number in range(ENTRIES_MAX + 1):
         site.s3.put_object(Bucket=lake.bucket, Key=f".iceberg/a/t{number:04}")
     lake.set_rules(everything={})
     first = text_of(root.get(at(lake.bucket, "/tables", path="a/")))
-    assert warnings_in(first) == {"everything": "a.t0000, a.t0001, a.t0002 and 996 more"}
+    assert warnings_in(first) == {"everything": "(a.t0000, a.t0001, a.t0002 and 997 more)"}
     assert ("Only the first 1,000" in first, "Next page" in first) == (True, True)
-    assert names(root.get(at(lake.bucket, "/tables", path="a/", after=".iceberg/a/t0998")).text) == ["t0999"]
+    assert names(root.get(at(lake.bucket, "/tables", path="a/", after=".iceberg/a/t0998")).text) == ["t0999", "t1000"]
 
 
 @pytest.mark.full

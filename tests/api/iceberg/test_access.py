@@ -14,7 +14,7 @@ from botocore.credentials import Credentials
 
 from tests.api.admin.callers import allow, deny, done, element, text
 from tests.support.iceberg import BASE, SCHEMA, Catalog, append, ask_token, ok, path_of, refusal, set_properties
-from tests.support.signing import Keys
+from tests.support.signing import Draft, Keys, sign
 from tests.support.waiting import wait_until
 from tests.system.server.wire import ask, get
 
@@ -212,15 +212,53 @@ def test_only_a_whole_token_works_and_only_for_the_catalogue(catalog, root, buck
     assert ask(root.port, get(f"/{bucket}", ": ".join(bearer.headers[0]))).status == 400
 
 
-def test_deleting_a_user_ends_tokens_and_credentials(catalog, root, bucket):
+@pytest.mark.parametrize("end", ["deleted", "disabled", "disabled and enabled"])
+def test_tokens_and_credentials_end_with_their_key_and_no_other(catalog, root, bucket, end):
+    catalog.create_table("sales", "orders")
     user = root.user(*in_sales(bucket))
-    bearer = catalog_of(user, bucket).with_token()
-    files, path = vended(root, bearer.create_table("sales", "orders"))
-    done(root.iam("DeleteAccessKey", UserName=user.name, AccessKeyId=user.keys.access_key))
+    other = user.with_credentials(root.iam("CreateAccessKey", UserName=user.name))
+
+    def access_of(caller):
+        signer, bearer = catalog_of(caller, bucket), catalog_of(caller, bucket).with_token()
+        holders = [vended(root, ok(each.send("GET", ORDERS, headers=VEND))) for each in (signer, bearer)]
+        return lambda: [bearer.send("GET", ORDERS).status, *(each.s3("PUT", f"{at}/x").status for each, at in holders)]
+
+    ended, kept, key = access_of(user), access_of(other), {"UserName": user.name, "AccessKeyId": user.keys.access_key}
+    assert ended() == [200, 200, 200]
+    done(
+        root.iam("DeleteAccessKey", **key)
+        if end == "deleted"
+        else root.iam("UpdateAccessKey", Status="Inactive", **key)
+    )
+    if end == "disabled and enabled":
+        done(root.iam("UpdateAccessKey", Status="Active", **key))
+        assert access_of(user)() == [200, 200, 200]
+    assert (ended(), kept()) == ([401, 403, 403], [200, 200, 200])
     done(root.iam("DeleteUserPolicy", UserName=user.name, PolicyName="own"))
-    assert refusal(bearer.send("GET", ORDERS)) == FORBIDDEN
-    done(root.iam("DeleteUser", UserName=user.name))
-    assert (refusal(bearer.send("GET", ORDERS)), files.s3("PUT", f"{path}/x").status) == (UNKNOWN, 403)
+    assert kept() == [403, 403, 403]
+
+
+def test_a_denied_purge_changes_nothing(catalog, root, s3, bucket, keys):
+    folder = catalog.create_table("sales", "orders")["metadata"]["location"].split("/", 3)[3]
+    for name in ("data/a.avro", "z/b.parquet"):
+        s3.put_object(Bucket=bucket, Key=f"{folder}/{name}")
+    before = keys()
+    for denied in ("*.parquet", "*.metadata.json", ".iceberg/*"):
+        user = root.user(*in_sales(bucket), deny("s3:DeleteObject", f"arn:aws:s3:::{bucket}/{denied}"))
+        answer = catalog_of(user, bucket).send("DELETE", f"{ORDERS}?purgeRequested=true")
+        assert (refusal(answer), keys()) == (FORBIDDEN, before)
+
+
+def test_a_caller_is_denied_before_the_body_is_read(catalog, root, bucket):
+    """The body is never sent, so a server that waited for it would not answer."""
+    catalog.create_namespace("staff")
+    catalog.create_table("staff", "pay")
+    writer, reader = root.user(*in_sales(bucket)), root.user(allow(["s3:GetObject", "s3:ListBucket"]))
+    in_staff = (PAY, "namespaces/staff/tables", "namespaces/staff/views", "namespaces/staff/properties")
+    for user, paths in ((writer, in_staff), (reader, (*in_staff, "namespaces", "tables/rename"))):
+        for path in paths:
+            head = sign(Draft("POST", f"{BASE}/{bucket}/{path}"), user.keys).head(length=60_000)
+            assert refusal(ask(root.port, head)) == FORBIDDEN, path
 
 
 def test_strangers_read_only_a_public_catalogue_and_get_no_credentials(catalog, s3, bucket):

@@ -5,7 +5,9 @@ import json
 
 import pytest
 
-from bleepstore.iceberg.call import BODY_MAX_BYTES
+from bleepstore.iceberg.call import BODY_MAX_BYTES, VALUES_MAX
+from bleepstore.iceberg.schemas import TRANSFORMS_MAX
+from bleepstore.iceberg.shapes import DEPTH_MAX
 from tests.support.cases import for_each
 from tests.support.iceberg import BASE, SCHEMA, append, ok, path_of, refusal, set_properties, view_version
 from tests.support.signing import Draft, sign
@@ -89,6 +91,76 @@ def test_any_text_is_a_name(catalog):
         assert ["sales", name] in ok(catalog.send("GET", "namespaces?parent=sales"))["namespaces"]
     assert catalog.with_token().send("HEAD", "namespaces/sales%1Fa+b%2Bc").status == 204
     assert ok(catalog.send("GET", "namespaces?parent=sales%1Fa%2520b%252Bc"))["namespaces"] == []  # as PyIceberg asks
+
+
+def test_a_plus_is_a_blank_only_if_no_name_has_it_and_nothing_can_be_lost(catalog, keys):
+    bearer, plus, change = catalog.with_token(), "namespaces/sales/tables/a+b", {"updates": [set_properties(a="b")]}
+    blank, literal = (catalog.create_table("sales", name)["metadata"] for name in ("a b", "a+b"))
+    assert ok(bearer.send("GET", plus))["metadata"] == literal
+    ok(bearer.send("DELETE", plus))
+    assert (listed(catalog), ok(bearer.send("GET", plus))["metadata"]) == (["a b"], blank)
+    catalog.create_namespace("c d")
+    before = keys()
+    for request in (("DELETE", plus), ("POST", f"{plus}/unregister"), ("POST", plus, change)):
+        assert refusal(bearer.send(*request)) == NO_TABLE
+    assert (refusal(bearer.send("DELETE", "namespaces/c+d")), keys()) == (NO_NAMESPACE, before)
+    ok(
+        bearer.send(
+            "POST", plus, change | {"requirements": [{"type": "assert-table-uuid", "uuid": blank["table-uuid"]}]}
+        )
+    )
+    ok(bearer.send("POST", "namespaces/c+d/tables", {"name": "t", "schema": SCHEMA}))
+
+
+def test_nothing_is_placed_under_a_rule_that_would_expire_it(catalog, s3, bucket, keys):
+    def expire(prefix, **more):
+        rule = {"ID": "old", "Status": "Enabled", "Filter": {"Prefix": prefix}, "Expiration": {"Days": 9_000}} | more
+        s3.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": [rule]})
+
+    catalog.create_namespace("other")
+    table, new = catalog.create_table("sales", "orders"), {"name": "t", "schema": SCHEMA}
+    before, inside = keys(), f"s3://{bucket}/sales/inside"
+    expire("sales/")
+    for answer in (
+        catalog.send("POST", "namespaces/sales/tables", new),
+        catalog.send("POST", "namespaces/sales/tables", new | {"stage-create": True}),
+        catalog.send("POST", "namespaces/sales/tables", new | {"location": "s3://elsewhere/t"}),
+        catalog.send("POST", "namespaces/sales/views", new | {"view-version": view_version()}),
+        catalog.send("POST", "namespaces/other/tables", new | {"location": inside}),
+        catalog.send("POST", "namespaces/other/register", new | {"metadata-location": table["metadata-location"]}),
+        catalog.send("POST", ORDERS, {"updates": [{"action": "set-location", "location": inside}]}),
+        rename(catalog, "sales.orders", "other.orders"),
+    ):
+        assert (refusal(answer), 'lifecycle rule "old"' in answer.json["error"]["message"]) == (BAD, True)
+    expire(".iceberg/")
+    assert (refusal(catalog.send("POST", "namespaces/other/tables", new)), keys()) == (BAD, before)
+    expire("")
+    ok(catalog.send("POST", ORDERS, append(table["metadata"], 7)))
+    ok(rename(catalog, "sales.orders", "sales.renamed"))
+    expire("", Filter={"Tag": {"Key": "unused", "Value": "yes"}})
+    catalog.create_table("sales", "t")
+
+
+def test_values_depth_and_partition_fields_are_limited(catalog, s3, bucket):
+    table = catalog.create_table("sales", "orders")["metadata"]
+
+    def nested(levels):
+        return json.loads("[" * levels + "]" * levels)
+
+    def spec(count):
+        fields = [{"source-id": 1, "name": f"p{at}", "transform": f"bucket[{at + 1}]"} for at in range(count)]
+        return {"updates": [{"action": "add-spec", "spec": {"fields": fields}}]}
+
+    s3.put_object(Bucket=bucket, Key="deep.json", Body=json.dumps(table | {"more": nested(DEPTH_MAX)}))
+    for path, body, limit in (
+        (ORDERS, b'{"updates":[],"more":[%b[]]}' % (b"[]," * (VALUES_MAX // 3)), VALUES_MAX),
+        (ORDERS, {"updates": [], "more": nested(DEPTH_MAX)}, DEPTH_MAX),
+        ("namespaces/sales/register", {"name": "t", "metadata-location": f"s3://{bucket}/deep.json"}, DEPTH_MAX),
+        (ORDERS, spec(TRANSFORMS_MAX + 1), TRANSFORMS_MAX),
+    ):
+        answer = catalog.send("POST", path, body)
+        assert (refusal(answer), f"{limit:,}" in answer.json["error"]["message"]) == (BAD, True)
+    ok(catalog.send("POST", ORDERS, spec(TRANSFORMS_MAX) | {"more": nested(DEPTH_MAX - 1)}))
 
 
 def test_listings_tell_tables_from_views_and_page_only_on_request(catalog, s3, bucket):

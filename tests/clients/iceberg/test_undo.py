@@ -1,4 +1,4 @@
-"""The manual's commands bring back a purged table, and a fork's tables are read-only."""
+"""The manual's command brings back a purged table, and a fork's tables are read-only."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.api.history.scene import moment
 from tests.clients.iceberg import manual
 from tests.clients.iceberg.lake import BUCKET, Client, ClientError, Lake, prefix_of, rows_of, running_lake
 from tests.support.commands import command
@@ -28,7 +27,7 @@ def pyiceberg(lake: Lake) -> Iterator[Client]:
 
 @pytest.mark.parametrize("protection", ["trash", "versioning"])
 def test_a_purged_table_comes_back_and_other_tables_stay(lake: Lake, pyiceberg: Client, protection: str) -> None:
-    from_trash, by_rewind = manual.blocks("Get a dropped table back", "sh")
+    (undrop,) = manual.blocks("Get a dropped table back", "sh")
     if protection == "trash":
         command(lake.server, "admin", "trash", "set", BUCKET, "--keep", "7d")
     else:
@@ -36,12 +35,10 @@ def test_a_purged_table_comes_back_and_other_tables_stay(lake: Lake, pyiceberg: 
     pyiceberg(manual.blocks("PyIceberg", "python")[1])
     pyiceberg("other = catalog.create_table('sales.other', rows.schema)")
     expected, prefix = rows_of(pyiceberg, "sales.orders"), prefix_of(pyiceberg, "sales.orders")
-    then = moment()
     pyiceberg("catalog.purge_table('sales.orders'); other.append(rows)")
     assert lake.keys(prefix) == set()
 
-    for line in (from_trash if protection == "trash" else by_rewind).splitlines():
-        command(lake.server, *shlex.split(line.replace("2026-03-01T14:30:00Z", then))[1:])
+    command(lake.server, *shlex.split(undrop)[1:])
 
     assert rows_of(pyiceberg, "sales.orders") == rows_of(pyiceberg, "sales.other") == expected
     pyiceberg("catalog.load_table('sales.orders').append(rows)")

@@ -38,6 +38,7 @@ TIMEOUTS = {
     "core.encryption.data_keys": ("THREAD_WAIT_MAX_S",),
     "healing.fenced_disks": ("SILENCE_MAX_S",),
     "healing.layout_changes": ("ANSWER_MAX_S",),
+    "iceberg.memory": ("WAIT_MAX_S",),
     "keys.aws": ("TIMEOUT_S",),
     "keys.vault": ("TIMEOUT_S",),
     "metadata.engines.group_commit": ("CHECK_MAX_S",),
