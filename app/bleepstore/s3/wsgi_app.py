@@ -20,7 +20,6 @@ from typing import TYPE_CHECKING, Any
 
 from bleepstore import runtime
 from bleepstore.observe.health import NOTHING_HERE, SERVICE_HEADERS, HealthChecks, probe_for
-from bleepstore.s3.relay import RELAY, Relay
 from bleepstore.s3.routing.service_paths import (
     ADMIN,
     ADMIN_PAGE,
@@ -37,11 +36,15 @@ from bleepstore.s3.routing.service_paths import (
     template_of,
 )
 from bleepstore.s3.wsgi_adapter import PIPELINE
+from bleepstore.util.lazy_import import LazyModule
 
 if TYPE_CHECKING:
+    from bleepstore.s3 import relay
     from bleepstore.s3.fast_path import FastPath
     from bleepstore.s3.flask_app.application import S3Flask
     from bleepstore.s3.web.website import Websites
+else:
+    relay = LazyModule("bleepstore.s3.relay")
 
 Environ = dict[str, Any]
 StartResponse = Callable[..., object]
@@ -124,7 +127,7 @@ class WsgiApp:
         self._flask = _LazyApp(partial(make_flask, None))
         self._extended: S3Flask | None = None  # the Flask application, if it has hooks or routes of an extension
         self._hooked: frozenset[str] = frozenset()  # the operations that the fast path leaves alone
-        self._relay: Callable[[Environ], Relay] | None = None  # only with hooks or middleware
+        self._relay: Callable[[Environ], relay.Relay] | None = None  # only with hooks or middleware
         self._administration = None if make_administration is None else _LazyApp(make_administration)
         self._console = None if make_console is None else _LazyApp(make_console)
         self._console_url = console_url
@@ -170,7 +173,7 @@ class WsgiApp:
             if is_wrapped:
                 operations, causes = frozenset(application.s3_rules), ["middleware", *causes]
             if operations:
-                self._relay = partial(Relay, served, application.app_context)
+                self._relay = partial(relay.Relay, served, application.app_context)
             if fast_path is not None and (operations or application.own_segments):
                 fast_path.leave_to_wsgi(operations, application.own_segments)
             if fast_path is not None and logs and operations != self._hooked:
@@ -235,11 +238,11 @@ class WsgiApp:
         return [] if environ["REQUEST_METHOD"] == "HEAD" else [body]
 
     def _serve_relaying(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
-        token = RELAY.set(self._relay and self._relay(environ))
+        token = relay.RELAY.set(self._relay and self._relay(environ))
         try:
             return self._serve_s3_port(environ, start_response)
         finally:
-            RELAY.reset(token)
+            relay.RELAY.reset(token)
 
     def _serve_s3_port(self, environ: Environ, start_response: StartResponse) -> Iterable[bytes]:
         """Serve a request for S3, for another API on its port, or for a route that an extension has added."""

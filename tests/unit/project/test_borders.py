@@ -33,7 +33,7 @@ PARTS = {
     "encryption": "core.encryption keys server.key_check",
     "events": "bootstrap.event_queue config.values.queue_target config.values.targets core.feed.descriptions events"
     " s3.views.buckets.listening",
-    "Flask": "observe.endpoints s3.flask_app s3.parsing.form",
+    "Flask": "observe.endpoints s3.flask_app s3.parsing.form s3.relay",
     "forks and rewinds": "domain.special_buckets.fork_rules history",
     "gRPC": "grpc_api server.grpc_process",
     "Iceberg": "iceberg",
