@@ -98,7 +98,9 @@ def test_the_largest_record_fits_into_every_engine(bench):
     bench.create()
     wide = "\U0001f600"  # twelve bytes of JSON
     job = bench.submit(Kind.FORK, prefix="\x01" * 1_024)
-    seen = [Example(each, wide * 256, wide * 9_999 * (each is Outcome.DENIED)) for each in Outcome] * 100
+    # Unchanged keys get no examples. Only a fork has the other two outcomes, and it has few besides.
+    shown = set(Outcome) - {Outcome.UNCHANGED, Outcome.COPIED, Outcome.TABLE}
+    seen = [Example(each, wide * 256, wide * 9_999 * (each is Outcome.DENIED)) for each in sorted(shown)] * 100
     messages = jobs.abridged([wide * 255 + "x" * 300] * 2_000)  # each names a lifecycle rule
     largest = job._replace(
         caller=job.caller._replace(token="t" * 32_768),
