@@ -10,6 +10,8 @@ import urllib.request
 from pathlib import Path
 from typing import Any
 
+from bleepstore.storage.erasure.disks.pack import Extent
+from bleepstore.util import syscalls
 from tests.support.data_files import blob_files
 from tests.support.waiting import PATIENCE_S
 
@@ -37,6 +39,15 @@ def flip(path: Path, offset: int = 0, bit: int = 0) -> None:
         os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, offset)[0] ^ 1 << bit]), offset)
         os.fsync(file.fileno())
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)  # the next read goes to the disk
+
+
+def lose(path: Path) -> None:
+    """Remove a file or a packed fragment. If only its link were removed, the server would restore that."""
+    if path.is_symlink():
+        pack, start, size_bytes = stored_at(path)
+        with pack.open("r+b") as file:
+            syscalls.punch_hole(file.fileno(), start, Extent(pack.name, start, size_bytes).end - start)
+    path.unlink()
 
 
 def put_damaged(s3: Any, data_dir: Path, **request: Any) -> Path:

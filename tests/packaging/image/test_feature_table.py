@@ -343,7 +343,7 @@ def test_erasure_coding(run: Run, tmp_path: Path) -> None:
     s3 = container.client()
     s3.put_object(Bucket=(bucket := new_bucket(s3)), Key="k", Body=BODY)
     wait_until(lambda: len(list(tmp_path.glob("disk?/fragments/2+2/*/*/*"))) == 4, "all fragments")
-    docker("exec", container.id, "sh", "-c", "rm /disk[12]/fragments/2+2/*/*/*")
+    docker("exec", container.id, "sh", "-c", "rm -r /disk[12]/fragments/*")
     assert read(s3, bucket, "k") == BODY
 
 

@@ -26,6 +26,7 @@ from bleepstore.tiering.raft import hot_pool, log, startup
 from bleepstore.tiering.two_tiers import TwoTiers
 from tests.contract.patience import lift, lift_common_timeouts, set_default
 from tests.contract.storage_contract import put
+from tests.support.damage import lose
 from tests.support.databases import Rqlite, drop_tables
 from tests.support.erasure import Array, lift_timeouts
 from tests.support.waiting import NEVER_S
@@ -95,7 +96,7 @@ class Cluster(Array):
     def ruin(self, ref):
         """Damage all fragments of a blob, and put it on the pending lists as the scrub would."""
         for file in self.fragments(ref):
-            file.unlink()  # it may be a link to a pack
+            lose(file)
             file.write_bytes(b"damaged")
         for member in self.holders(ref):
             self.pool.disk(member).add_pending(ref)

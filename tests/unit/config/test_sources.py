@@ -51,21 +51,30 @@ EXAMPLES = {
     "storage.tiered.directory": "HERE/cold",
 }
 OPENID = ("auth.openid_config_url", "auth.openid_client_id")
+KMS, TIERED = ("encryption.kms", "encryption.kms_key_id"), ("storage.backend=tiered",)
 # The other settings without which a setting is rejected. Each has its example, unless a value follows.
 NEEDS = {
+    **{path: TIERED for path in SETTINGS if path.startswith("storage.tiered.")},
     "auth.openid_ca_file": OPENID,
     "auth.openid_config_url": ("auth.openid_client_id",),
     "auth.openid_keys_url": OPENID,
     "auth.openid_token_file": OPENID,
+    "backup.every_s": ("backup.repository",),
     "client.key_file": ("client.cert_file",),
     "cluster.peers": ("cluster.secret", "cluster.bind_addr=127.0.0.1:9300"),
     "cluster.read_consistency": ("metadata.engine=raft", "metadata.raft.urls"),
     "encryption.by_default": ("encryption.keys",),
     "encryption.kms": ("encryption.kms_key_id",),
+    "encryption.kms_endpoint_url": KMS,
+    "encryption.kms_token_file": KMS,
     "queue.enabled": ("queue.redis.url=redis://127.0.0.1:1",),
     "server.tls.cert_file": ("server.tls.key_file",),
     "server.tls.client_ca_file": ("server.tls.cert_file", "server.tls.key_file"),
     "server.tls.key_file": ("server.tls.cert_file",),
+    "storage.erasure.data": ("storage.erasure.disks",),
+    "storage.erasure.parity": ("storage.erasure.disks",),
+    "storage.tiered.directory": (*TIERED, "storage.tiered.cold=directory"),
+    "storage.tiered.lag_max_bytes": (*TIERED, "storage.tiered.hot.max_bytes=unlimited"),
 }
 
 

@@ -30,6 +30,7 @@ from bleepstore.storage.erasure.disk import Disk, FragmentDamaged, FragmentWrite
 from bleepstore.storage.erasure.layout import SETS, Layout, Member
 from bleepstore.storage.erasure.pool import Pool
 from tests.contract.storage_contract import read_all
+from tests.support.damage import lose
 from tests.support.erasure import Array
 from tests.support.pools import put_fragment
 from tests.unit.core.world import World, md5
@@ -72,7 +73,7 @@ class Rig(Array):
 
     def lose(self, disk: int | Member, ref: BlobRef) -> None:
         for file in self.files(disk, ref):
-            file.unlink()
+            lose(file)
 
     def as_legacy(self, member: Member, ref: BlobRef, content: bytes | None = None) -> Path:
         """Replace a disk's fragment by a file of the `local` backend."""

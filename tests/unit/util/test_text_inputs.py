@@ -131,7 +131,7 @@ def test_errors_in_a_compressed_utf_16_export_count_empty_lines_in_the_line_numb
 
 def test_a_pipe_that_only_workers_read_is_read_before_they_are_forked(tmp_path: Path) -> None:
     with saved_as("pipe", SECRET, tmp_path) as path:
-        load_config({"encryption.kms_token_file": path}, {})
+        load_config({"encryption.kms": "vault", "encryption.kms_key_id": "k", "encryption.kms_token_file": path}, {})
         assert Path(path).read_bytes() == b""  # the pipe is drained, as another worker would find it
         assert read_secret(path) == SECRET
 

@@ -86,6 +86,7 @@ class LogGuard:
         counters[_POSITION] = start + verified
         counters[_IS_DAMAGED] = verified < frames
         if verified < frames:
+            counters[_RECHECKED_S] = -RECHECK_S  # in case another process overwrites the two values above
             sqlite_files.mark_damaged(self._path, DAMAGED_FRAME)
             raise apsw.CorruptError(DAMAGED_FRAME)
         counters[_VERIFIED_COMMITS] = commits

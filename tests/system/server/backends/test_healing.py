@@ -20,7 +20,7 @@ import pytest
 from tests.conftest import StartServer
 from tests.support.advice import advised
 from tests.support.cluster import Cluster
-from tests.support.damage import flip, stored_bytes
+from tests.support.damage import flip, lose, stored_bytes
 from tests.support.pools import Disks
 from tests.support.servers import RunningServer
 from tests.support.waiting import eventually
@@ -210,7 +210,7 @@ def test_the_commands_work_on_a_node_of_a_cluster(tmp_path: Path) -> None:
         objects = fill(first, 3)
         files = sorted(second.data_dir.rglob("fragments/*/*/*/*"))
         flip(files[0], 0)
-        files[1].unlink()
+        lose(files[1])
         done = second.run("scrub", "--json")
         assert (done.returncode, json.loads(done.stdout)["fragments_damaged"]) == (0, 1), done.stdout + done.stderr
         assert stored_bytes(files[1])

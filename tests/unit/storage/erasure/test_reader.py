@@ -19,7 +19,7 @@ from bleepstore.storage.erasure.fan_out import write_fragments
 from bleepstore.storage.erasure.locate import is_intact, locate
 from bleepstore.storage.erasure.reader import BlobReader
 from tests.contract.storage_contract import LONG, SHORT, put, read_all
-from tests.support.damage import flip, stored_bytes
+from tests.support.damage import flip, lose, stored_bytes
 from tests.support.erasure import Array, Arrays
 from tests.support.waiting import eventually, takes_at_least
 
@@ -36,10 +36,10 @@ def damage(array: Array, ref: BlobRef, size_bytes: int, random: Random) -> dict[
         lost = set(good)
         match random.choice(["delete", "truncate", "footer", "table", *["blocks"] * 5, *["nothing"] * 2]):
             case "delete":
-                file.unlink()
+                lose(file)
             case "truncate":
                 content = stored_bytes(file)
-                file.unlink()  # it may be the link of a packed fragment
+                lose(file)
                 file.write_bytes(content[: random.randrange(len(content))])
             case "footer":
                 flip(file, -random.randint(1, 36))
@@ -167,7 +167,7 @@ def test_a_read_that_meets_a_fault_asks_for_healing(arrays: Arrays, fault: str) 
     array = arrays(2, 1)
     ref = put(array.storage, SHORT)
     (file,) = array.files(array.holders(ref)[0], ref)
-    file.unlink() if fault == "missing" else flip(file, -1 if fault == "footer" else 0)
+    lose(file) if fault == "missing" else flip(file, -1 if fault == "footer" else 0)
     assert read_all(array.storage.read(ref)) == SHORT
     assert eventually(lambda: array.pending(ref) == 2)
 
@@ -175,7 +175,7 @@ def test_a_read_that_meets_a_fault_asks_for_healing(arrays: Arrays, fault: str) 
 def test_a_read_that_fails_during_an_outage_asks_for_healing_of_a_missing_fragment(arrays: Arrays) -> None:
     array = arrays(2, 1)
     ref = put(array.storage, SHORT)
-    array.files(0, ref)[0].unlink()
+    lose(array.files(0, ref)[0])
     array.unplug(1)
     with pytest.raises(ServiceUnavailable):
         array.storage.read(ref)
@@ -186,7 +186,7 @@ def test_the_error_says_whether_the_blob_is_gone_damaged_or_out_of_reach(arrays:
     array = arrays(2, 1)
     gone, damaged, whole = (put(array.storage, SHORT) for _ in range(3))
     for number in (0, 1):
-        array.files(number, gone)[0].unlink()
+        lose(array.files(number, gone)[0])
         array.corrupt(number, damaged)
     with pytest.raises(BlobMissing):
         array.storage.read(gone)
