@@ -659,7 +659,7 @@ def test_a_name_that_could_become_another_is_refused_without_a_request(old):
         with pytest.raises(Unwritable):
             writer.delete(key, "1:1", is_conditional=False)
     with pytest.raises(Unwritable):
-        opened(old, prefix="in/.")[1].check_key("/a")
+        opened(old, prefix="in/./")[1].check_key("a")
     assert old.proxy.seen == []
     writer.check_key("x" * 1_021)
     accepted = ["%2e%2e/out", "..a/.b", "a%2Fb", " a /b "] + (["folder/"] if old.kind != "azure" else [])
