@@ -26,10 +26,7 @@ def add_command(top: Commands, text: str) -> None:
     parser.add_argument(
         "--from", dest="chosen", metavar="URI", help="the table's location or metadata file; default: the last dropped"
     )
-    history.add_flags(parser, {name: history.FLAGS[name] for name in ("dry_run", "accept_gaps")})
-    parser.add_argument(
-        "--publish", action="store_true", help="restore files from the trash even if they become public"
-    )
+    history.add_flags(parser, {name: history.FLAGS[name] for name in ("dry_run", "accept_gaps")} | history.PUBLISH)
 
 
 def _levels(text: str) -> list[str]:
@@ -62,7 +59,7 @@ def _undrop(client: AdminClient, options: Options) -> None:
 
 
 def _restore_files(client: AdminClient, options: Options, path: str, body: Report) -> None:
-    flags = ("dry_run", "accept_gaps" if path == "rewind" else "publish")
+    flags = ["dry_run", "publish"] + ["accept_gaps"] * (path == "rewind")
     of_job = Options(**vars(options) | body | {"waits": True, "as_json": False})
     with redirect_stdout(sys.stderr if options.as_json else sys.stdout):
         history.run_job(client, of_job, path.split("/"), (*body, *flags))

@@ -297,3 +297,27 @@ def test_an_early_file_in_format_1_can_be_upgraded():
     assert table["partition-specs"] == [{"spec-id": 0, "fields": [BY_ID["fields"][0] | {"field-id": 1000}]}]
     assert (table["schemas"], table["refs"]["main"]["snapshot-id"]) == ([SCHEMA | {"schema-id": 0}], 7)
     assert table.keys() ^ new().keys() == {"properties"}
+
+
+def test_a_commit_reads_the_stored_specs_no_more_often_for_a_hundred_new_ones_than_for_one():
+    reads = []
+
+    class Counted(dict):
+        def __getitem__(self, name):
+            reads.append(name)
+            return super().__getitem__(name)
+
+    table, counts = new(), []
+    table["partition-specs"].append({"spec-id": 1, "fields": [Counted(BY_ID["fields"][0], **{"field-id": 1_000})]})
+    for count in (1, commits.DEFINITIONS_MAX):
+        reads.clear()
+        specs = [{"fields": [{"source-id": 2, "name": f"p{at}", "transform": "identity"}]} for at in range(count)]
+        assert len(update(table, *(do("add-spec", spec=each) for each in specs))["partition-specs"]) == 2 + count
+        counts.append(len(reads))
+    assert counts[0] == counts[1] > 0
+
+
+def test_a_definition_that_the_same_commit_has_removed_is_added_again():
+    first, second = (do("add-schema", schema=struct(*SCHEMA["fields"], column(3, "int", name))) for name in "ab")
+    table = update(new(), first, do("remove-schemas", schema_ids=[1]), second, first)
+    assert [(each["schema-id"], each["fields"][-1]["name"]) for each in table["schemas"][1:]] == [(1, "b"), (2, "a")]
