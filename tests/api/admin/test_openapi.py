@@ -16,8 +16,10 @@ from bleepstore.version import __version__
 from tests.api.admin.api import METHODS, Admin, document, operations
 from tests.api.s3.report_files import put_inventory
 from tests.support.components import require_python
+from tests.support.iceberg import Catalog, path_of
 from tests.support.replication import put_rules, rule as replication_rule, versioned
 from tests.support.servers import RunningServer
+from tests.support.signing import Keys
 
 POLICY = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}]}
 
@@ -114,6 +116,12 @@ def test_every_operation_responds_as_documented(admin: Admin, administered: Runn
     assert ask("POST", "/admin/state", {"state": {"buckets": [{"name": name, "versioning": True}]}}).body["changes"]
     assert [ask("PUT", f"/admin/state/seeds/{name}?key=a").body["created"] for _ in range(2)] == [True, False]
     assert ask("POST", f"/admin/state/seeds/{name}", {"keys": ["a", "b"]}).body == {"keys": ["b"]}
+    lake = Catalog(administered.port, source, Keys(administered.access_key, administered.secret_key))
+    lake.create_namespace("sales")
+    lake.create_table("sales", "orders")
+    assert lake.send("DELETE", path_of("sales", "orders")).status == 204
+    undrop = {"namespace": ["sales"], "name": "orders"}
+    assert ask("POST", f"/admin/buckets/{source}/tables/undrop", undrop).body["undropped"]
     of_cluster = {name: each for name, each in operations().items() if each.node["tags"] == ["Cluster"]}
     for each in of_cluster.values():  # tests/system/cluster/test_operation.py calls them on a node
         assert "not a node of a cluster" in ask(each.method, each.path).body["message"]
