@@ -166,8 +166,8 @@ class Catalog:
                 raise AlreadyExistsException(f"Cannot rename {source} to {target}. {other.kind.title} already exists")
             if self._kind is TABLE and source.namespace != target.namespace:
                 self._objects.require_replaceable(target.key)  # before the caller learns anything about other users
-                moves.require_closed(self._objects.as_request(), source, target, pointer)
                 self._require_unreached(target, pointer, is_new=False)  # rules would no longer spare its location
+                moves.require_closed(self._objects.as_request(), source, target, pointer)
             if self._objects.has_hooks:  # they see only the target of a rename
                 self._objects.attempt("DELETE", source.key, "", [IF_UNKNOWN])
             headers = {

@@ -5,6 +5,8 @@ import pytest
 from tests.api.admin.callers import allow, deny, done, new_name, text
 from tests.support.iceberg import Catalog, ok, refusal
 
+pytestmark = pytest.mark.ci
+
 TLS = {"Condition": {"Bool": {"aws:SecureTransport": "true"}}}
 READ = "s3:GetObject"
 
@@ -23,6 +25,17 @@ POLICIES = {
     "a home folder": (False, [(allow, "s3:*", "${aws:username}/*", {})]),
     "neither, by a Deny": (False, [(allow, READ, "sales/*", {}), (deny, READ, "sales/pay-*", {})]),
 }
+
+
+@pytest.fixture(scope="module")
+def server(shared_server):
+    """A move depends on every identity of its server, so no other module may share this one."""
+    return shared_server(environ={"BLEEPSTORE_ICEBERG_SESSION_SECONDS": "3599"})
+
+
+@pytest.fixture(scope="module")
+def s3(server):
+    return server.client()
 
 
 @pytest.fixture(autouse=True)
