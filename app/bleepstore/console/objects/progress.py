@@ -65,7 +65,7 @@ class Progress:
             act(each)
             self.after = each.key
             if time.monotonic() >= until_s:
-                return True
+                return next(remaining, None) is not None
         return False
 
     def _counted(self, count: int) -> str:
