@@ -2608,7 +2608,7 @@ components:
       properties:
         time: {type: string}
         delete: {type: boolean, description: Also delete the keys that were absent then.}
-        publish: {type: boolean, description: 'Also bring back from the trash what would be public now, but may not have been before.'}
+        publish: {type: boolean, description: 'Also bring back what would be public now, but may not have been before.'}
 
     NewFork:
       allOf: [{$ref: '#/components/schemas/BucketJobOptions'}]
@@ -2675,7 +2675,7 @@ components:
         into: {type: string, description: 'Another bucket to fill, which is created if necessary.'}
         overwrite: {type: boolean, description: Also replace the keys that have another object by now.}
         earlier: {type: boolean, description: Also take the entries of deleted buckets that had the same name. Only root may.}
-        publish: {type: boolean, description: 'Also bring back from the trash what would be public now, but may not have been before.'}
+        publish: {type: boolean, description: 'Also bring back what would be public now, but may not have been before.'}
         dry_run: {type: boolean}
         skip_denied: {type: boolean, description: Leave out the keys that the caller is denied.}
 

@@ -163,13 +163,12 @@ class Batch(ABC):
         is_exact = then.owner_id == owner_id and then.acl == acl and then.lock is None
         copy = then if is_exact else then._replace(owner_id=owner_id, acl=acl, lock=None)
         self.rights.require_copy(*self.as_checked(history, then, copy), self.likeness.is_annotated(copy))
-        if (
-            history.kept
-            and not self.job.order.publishes
-            and would_publish(history.kept.entry.exposure, self.target, copy)
-        ):
+        if not self.job.order.publishes and self.would_publish(history, copy):
             return Step(history, Outcome.PRIVATE)
         return Step(history, outcome, copy)
+
+    def would_publish(self, history: KeyHistory, copy: Version) -> bool:
+        return history.kept is not None and would_publish(history.kept.entry.exposure, self.target, copy)
 
     def if_appended(self, history: KeyHistory) -> Step | None:
         """Return the step for a key whose state at the cut an append has replaced, or None for any other key."""

@@ -108,7 +108,7 @@ def _needs_this_release(batch: Batch) -> bool:
         return True
     if order.kind is Kind.RESTORE:
         return bool(order.target) or order.takes_earlier or is_public(batch.target)
-    if order.at_ms is not None and TRASH in source.documents:
+    if (order.at_ms is not None and TRASH in source.documents) or (order.kind is Kind.REWIND and is_public(source)):
         return True
     catalog = VersionQuery(source.name, fork.CATALOG, limit=1)
     return order.is_read_only and bool(batch.store.metadata.list_versions(catalog).entries)

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from bleepstore.auth.authz.resource import has_policy
 from bleepstore.core.feed.describe import marker_state, removal_op_id
+from bleepstore.core.trash.exposure import exposure_of, would_publish
 from bleepstore.domain.acl import Acl, Grant
 from bleepstore.domain.config.public_access import block_of
 from bleepstore.domain.names import is_same_version_id
@@ -46,6 +48,12 @@ class RewindBatch(Batch):
             return Step(history, Outcome.KEPT)
         self.rights.require_deletion(history.key)
         return Step(history, Outcome.DELETED)
+
+    def would_publish(self, history: KeyHistory, copy: Version) -> bool:
+        """Nothing records whether an old version was public, so it counts only if the public can still read it."""
+        if history.kept is not None or history.then is None:
+            return super().would_publish(history, copy)
+        return has_policy(self.target) and would_publish(exposure_of(self.target, history.then), self.target, copy)
 
     def write(self, steps: Sequence[Step]) -> None:
         copies = []

@@ -70,6 +70,23 @@ def test_a_private_file_is_named_and_comes_back_only_on_request(bench, kind):
     assert list(bench.objects()) == [".env", "index.html"]
 
 
+@pytest.mark.parametrize("action", ["s3:GetObject", "s3:GetObject*"])
+def test_a_rewind_publishes_an_old_version_only_on_request_or_if_it_is_public_already(bench, action):
+    bench.set_versioning(Versioning.ENABLED)
+    for key in ("public/deleted", "public/replaced", "other"):
+        bench.put(key, b"secret")
+    at_ms = bench.tick()
+    bench.delete("public/deleted")
+    bench.put("public/replaced", b"harmless")
+    bench.delete("other")
+    set_policy(bench, statement("public/*", Action=action))
+    if action == "s3:GetObject":
+        assert outcomes(bench.run(Kind.REWIND, at_ms=at_ms)) == {"private": 2, "undeleted": 1}
+        assert list(bench.objects()) == ["other", "public/replaced"]
+    assert outcomes(bench.run(Kind.REWIND, at_ms=at_ms, publishes=action == "s3:GetObject"))["restored"] == 1
+    assert list(bench.objects()) == ["other", "public/deleted", "public/replaced"]
+
+
 def test_an_old_version_in_a_public_bucket_was_not_public(bench):
     bench.set_versioning(Versioning.ENABLED)
     secret, at_ms = bench.put("k", b"secret"), bench.tick()

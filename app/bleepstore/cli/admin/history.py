@@ -24,7 +24,7 @@ FLAGS: Final = {
     "skip_denied": "skip the keys to which a policy denies you access",
     "trust_replica_times": "date replicas by the time that their sender gave them, not by their arrival",
 }
-PUBLISH: Final = {"publish": "also bring back from the trash what would be public now, but may not have been before"}
+PUBLISH: Final = {"publish": "also bring back what would be public now, but may not have been before"}
 _FIELDS: Final = ("target", "time", "key", "prefix", "delete", "read_only", "accept_tables", *PUBLISH, *FLAGS)
 
 
