@@ -5,7 +5,7 @@ openapi: 3.1.0
 info:
   title: BleepStore Administration API
   summary: Users, groups, policies, access keys, buckets, and the state of the server.
-  version: 0.40.0
+  version: 0.41.0
   license: {name: MIT, identifier: MIT}
   description: |
     The server offers this API only at the address in `server.admin_bind`.

@@ -5,7 +5,7 @@ openapi: 3.1.0
 info:
   title: MinIO's admin API in BleepStore
   summary: The operations that `mc admin`, `mc quota` and minio-py's MinioAdmin call.
-  version: 0.40.0
+  version: 0.41.0
   license: {name: MIT, identifier: MIT}
   description: |
     Sign requests with AWS Signature Version 4 for the service `s3` and an empty region.

@@ -5,7 +5,7 @@ openapi: 3.1.0
 info:
   title: BleepStore S3-Compatible API
   summary: An S3-compatible object store.
-  version: 0.40.0
+  version: 0.41.0
   license: {name: MIT, identifier: MIT}
   description: |
     BleepStore's S3 API. The pages in specs/ describe the behaviour of each operation.
