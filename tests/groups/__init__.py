@@ -137,7 +137,7 @@ FULL = {
 }
 OTHERS = {
     "quick": Group(QUICK, QUICK_MARKS, {PYTHON_ONLY: "1"}, jobs_per_cpu=1),
-    "ci": Group(f"{SLOWEST_IN_CI} {QUICK}", CI_MARKS),
+    "ci": Group(f"{SLOWEST_IN_CI} system/iceberg {QUICK}", CI_MARKS),
     "ci-postgres-aws": replace(on("aws+metadata-postgres"), paths=SMOKE, marks=USUAL, is_serial=True),
     "ci-rqlite": replace(on("metadata-raft"), paths=SMOKE, marks=USUAL, is_serial=True),
     "nightly": Group(

@@ -246,7 +246,7 @@ def test_metadata_older_than_the_first_ownership_marker_suspends_deletes(
     with contextlib.closing(sqlite3.connect(tmp_path / "before.db")) as before:
         before.execute("DELETE FROM notes")
         before.commit()
-    renew_checksums_on_request(str(tmp_path / "before.db"))
+    renew_checksums_on_request(str(tmp_path / "before.db"), is_synced=True)
     server = Server(databases("a.db"), blobs)
     server.start()
     server.put()
