@@ -97,6 +97,13 @@ def obstacles(batch: Batch, checked: Progress) -> Iterator[str]:
     order = batch.job.order
     yield from gap_obstacles(store, order, batch.source)
     yield from refusals(order, checked)
+    skipped = [*checked.examples_of(Outcome.PRIVATE), *checked.examples_of(Outcome.APPENDED) * order.accepts_gaps]
+    if skipped and checked.of(Outcome.DELETED):
+        remedy = "add --publish, " * bool(checked.of(Outcome.PRIVATE))
+        yield (
+            f"Keys such as {skipped[0].key!r} would not be put back, but they may need the keys that --delete would "
+            f"remove, or may have been renamed to them. You can {remedy}leave out --delete, or choose fewer keys."
+        )
     if order.kind is Kind.RESTORE:
         yield from _against_restore(batch, checked)
     limited = {}

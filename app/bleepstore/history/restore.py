@@ -24,8 +24,9 @@ from bleepstore.domain.policy.private import root_only
 from bleepstore.domain.quotas import ROOT_ID
 from bleepstore.domain.special_buckets import rules_of
 from bleepstore.domain.trash import RESTORE, Kept, Setting, rank_of, trash_in
-from bleepstore.domain.types import Bucket, Page, Version, Versioning
+from bleepstore.domain.types import NULL_VERSION, Bucket, Page, Version, Versioning
 from bleepstore.history import timeline
+from bleepstore.history.appends import size_before_appends
 from bleepstore.history.batches import Batch, Step
 from bleepstore.history.jobs import Job, Outcome, Scope, State
 from bleepstore.history.likeness import is_same_object
@@ -157,16 +158,20 @@ class RestoreBatch(Batch):
 
     def _choose(self, lost: Lost, entries: Iterable[Kept], newest: Version | None) -> Lost:
         """Choose among a key's entries since the cut. `newest` is its row in the bucket that has lost them."""
-        cut, at_cut, last = self.cut, None, None
+        cut, at_cut, last, first = self.cut, None, None, None
         for kept in entries:
             if kept.entry.bucket_created_ms != self._scope.source_ms and not self.job.order.takes_earlier:
                 lost.reason = Outcome.EARLIER if self._reads_as_root else None
                 continue
+            if kept.entry.version_id == NULL_VERSION and (first is None or kept.rank < first.rank):
+                first = kept
             is_best_at_cut = cut.had(kept) and (at_cut is None or kept.rank > at_cut.rank)
             # A restore that took what an earlier one has overwritten would undo that one.
             is_last = kept.entry.cause != RESTORE and (last is None or kept.rank > last.rank)
             if (is_best_at_cut or is_last) and not self._is_spare(kept, newest):
                 at_cut, last = kept if is_best_at_cut else at_cut, kept if is_last else last
+        if at_cut is None and first is not None and self._has_grown(first) and not self._is_spare(first, newest):
+            at_cut = first
         if at_cut is None and last is None:
             return lost
         lost.reason = None
@@ -185,6 +190,13 @@ class RestoreBatch(Batch):
         else:
             lost.take(last)
         return lost
+
+    def _has_grown(self, kept: Kept) -> bool:
+        """Return whether an entry is the object of the cut, which appends have given a later time."""
+        history = KeyHistory(kept.row.key, later_null=kept.as_it_was())
+        return self.job.order.at_ms is not None and bool(
+            size_before_appends(self.store.metadata, self.source, history, self.cut)
+        )
 
     def _is_spare(self, kept: Kept, newest: Version | None) -> bool:
         if newest is None or self._origin is None or self._origin.versioning is Versioning.UNVERSIONED:

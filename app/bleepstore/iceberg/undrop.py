@@ -51,11 +51,16 @@ def find(objects: Objects, name: Name, chosen: str | None) -> Dropped:
     for found in _lost_pointers(objects, name):
         own = names.key_in(found.pointer.bucket, found.pointer.location)
         if key in (None, own) and _is_unused(objects, name, locations.places_of(found.pointer)):
+            _require_last(objects, name, found.pointer)
             return found
     default = re.compile(f"{re.escape(names.path_of((*name.namespace, name.name)))}-[0-9a-f]{{12}}/")
     pages = objects.pages(f"{names.path_of((*name.namespace, name.name))}-", ("delimiter", "/"))
     folders = [f"{key}/"] if key else [each for page in pages for each in page.folders() if default.fullmatch(each)]
     newest = [file for each in folders if _is_unused(objects, name, [each]) for file in _newest_files(objects, each)]
+    if not newest and key is not None:
+        raise NoSuchTableException(
+            f"{shown(key, URI_SHOWN_CHARS)} has no metadata files, or an existing table uses it."
+        )
     if not newest:
         raise NoSuchTableException(
             f"No dropped table {name} is in the bucket's files, its trash or its versions. If the table was renamed or "
@@ -145,6 +150,17 @@ def _entries(objects: Objects, prefix: str, *, is_key: bool = False) -> Iterator
                     yield kept
 
 
+def _require_last(objects: Objects, name: Name, pointer: Pointer) -> None:
+    """Refuse the pointer that a rename has left behind, if the table has had commits under its next name."""
+    folder, own = locations.managed_folder(name, pointer), _METADATA_FILE.fullmatch(pointer.file)
+    for newest in _newest_files(objects, folder)[:1] if folder and own else ():
+        if own and (later := _METADATA_FILE.fullmatch(newest)) and int(later[1]) > int(own[1]):
+            raise BadRequestException(
+                f"The table has been changed since it lost the name {name}. If it was renamed, give its last name. "
+                f"Or choose a metadata file:\n  {pointer.file}\n  s3://{objects.bucket}/{newest}"
+            )
+
+
 def _is_unused(objects: Objects, name: Name, folders: list[str]) -> bool:
     """A renamed table has lost its pointer too, but lives on under another name."""
     return not any(locations.is_shared(objects.store, objects.bucket, each, name.key) for each in folders[-1:])
@@ -168,5 +184,12 @@ def _of_file(objects: Objects, name: Name, key: str) -> Dropped:
         raise NoSuchTableException(f"The metadata file {shown(key, URI_SHOWN_CHARS)} does not exist.")
     table = file.metadata(TABLE)
     location = table["location"].rstrip("/")
-    is_managed = location == name.default_location(bucket, table.get("table-uuid", ""))
+    default = name.default_location(bucket, table.get("table-uuid", ""))
+    # A renamed table is in the folder of its first name. Only those who may write there can have put the file there.
+    is_renamed = f"s3://{bucket}/{key}".startswith(f"{location}/metadata/") and location.endswith(
+        default[default.rindex("-") :]
+    )
+    is_managed = location == default or (
+        is_renamed and names.could_be_default(name.namespace, names.key_in(bucket, location) or "")
+    )
     return Dropped(Pointer(f"s3://{bucket}/{key}", 0, location, bucket, is_managed, TABLE))

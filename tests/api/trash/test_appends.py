@@ -34,8 +34,28 @@ def test_an_appended_object_is_refused_by_name_and_never_deleted(bench, beginnin
     for kind in (Kind.REWIND, Kind.FORK):
         why = refusal(bench, kind, at_ms)
         assert ("appended to 'log' since" in why, reason in why) == (True, True), why
-    job = bench.run(Kind.REWIND, at_ms=at_ms, deletes=True, accepts_gaps=True)
-    assert (outcomes(job), bench.objects()) == ({"appended": 1, "deleted": 1}, {"log": before["log"]})
+    job = bench.run(Kind.REWIND, at_ms=at_ms, accepts_gaps=True)
+    assert (outcomes(job), bench.objects()) == ({"appended": 1, "kept": 1}, before)
+
+
+def test_a_rotated_log_is_not_deleted_under_its_new_name(bench):
+    bench.put("today", LARGE)
+    at_ms = bench.tick()
+    bench.append("today", b"more")
+    bench.rename("today", "monday")
+    job = bench.finish(bench.submit(Kind.REWIND, at_ms=at_ms, deletes=True, accepts_gaps=True))
+    assert ("'today' would not be put back" in job.error, list(bench.objects())) == (True, ["monday"])
+
+
+def test_a_restore_gives_the_object_of_the_time_with_its_appends_and_not_what_has_replaced_it(bench):
+    bench.put("log", LARGE)
+    since_ms = bench.tick()
+    bench.append("log", b"more")
+    wanted = bench.objects()
+    bench.put("log", b"junk")
+    bench.delete("log")
+    bench.restore(since_ms)
+    assert bench.objects() == wanted
 
 
 @pytest.mark.parametrize("later", ["deleted", "overwritten", "renamed", "versioned"])

@@ -104,6 +104,7 @@ def test_a_restore_names_what_was_private_and_publishes_it_on_request(s3, bucket
     )
     out, _ = trash("restore", bucket)
     assert re.search(r"2 keys skipped, because the public .*\n.*deleted\n  other\n(?s:.*)add --publish", out), out
+    assert "only once" in trash("restore", bucket, "--key", "a", "--key", "other", status=2)[1]
     trash("restore", bucket, "--key", "other", "--publish")
     assert_serves(s3, bucket, BAD | {"other": b"good"})
 

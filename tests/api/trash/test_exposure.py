@@ -87,6 +87,17 @@ def test_a_rewind_publishes_an_old_version_only_on_request_or_if_it_is_public_al
     assert list(bench.objects()) == ["other", "public/deleted", "public/replaced"]
 
 
+def test_a_rewind_that_skips_keys_deletes_none(bench):
+    bench.put("a.html", b"page")
+    at_ms = bench.tick()
+    bench.rename("a.html", "b.html")
+    set_policy(bench, ALL)
+    job = bench.finish(bench.submit(Kind.REWIND, at_ms=at_ms, deletes=True))
+    assert ("add --publish" in job.error, list(bench.objects())) == (True, ["b.html"])
+    bench.run(Kind.REWIND, at_ms=at_ms, deletes=True, publishes=True)
+    assert list(bench.objects()) == ["a.html"]
+
+
 def test_an_old_version_in_a_public_bucket_was_not_public(bench):
     bench.set_versioning(Versioning.ENABLED)
     secret, at_ms = bench.put("k", b"secret"), bench.tick()

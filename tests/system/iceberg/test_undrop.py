@@ -99,6 +99,26 @@ def test_a_table_that_has_taken_the_name_is_renamed_and_gets_no_twin(
     table.named("successor").assert_whole(0)
 
 
+@pytest.mark.parametrize("source", ["trash", "versions"])
+def test_a_former_name_brings_back_no_outdated_table(root: Caller, server: RunningServer, source: str) -> None:
+    table = lake(root, server, source)
+    expect(204, table.rename("later"))
+    (later := table.named("later")).append()
+    expect(204, later.drop())
+    assert "give its last name" in expect(400, undrop(root, table))["message"]
+    expect(200, undrop(root, later))
+    later.assert_whole(2)
+
+
+def test_a_renamed_table_that_comes_back_from_its_files_can_be_purged(root: Caller, server: RunningServer) -> None:
+    table = lake(root, server)
+    location = table.metadata()["location"]
+    expect(204, table.rename("later"))
+    expect(204, (later := table.named("later")).drop())
+    expect(200, undrop(root, later, **{"from": location}))
+    expect(204, later.drop(purges=True))
+
+
 def test_files_that_leave_a_choice_are_named(root: Caller, server: RunningServer) -> None:
     table = lake(root, server)
     first = expect(200, table.load())

@@ -65,9 +65,18 @@ def add_history(add: Add) -> None:
     waiting("discard", _start, "Delete an unfinished fork.", "BUCKET")
 
 
+class _Once(argparse.Action):
+    def __call__(
+        self, _: argparse.ArgumentParser, options: argparse.Namespace, value: object, flag: str | None = None
+    ) -> None:
+        if getattr(options, self.dest) is not None:
+            raise argparse.ArgumentError(self, "can be given only once. Run the command for each key")
+        setattr(options, self.dest, value)
+
+
 def add_keys(parser: argparse.ArgumentParser, prefix_type: Callable[[str], str] = str) -> None:
     either = parser.add_mutually_exclusive_group()
-    either.add_argument("--key", type=_key, help="include only this key")
+    either.add_argument("--key", type=_key, action=_Once, help="include only this key")
     either.add_argument("--prefix", type=prefix_type, metavar="TEXT", help="include only the keys that start with TEXT")
 
 

@@ -112,6 +112,7 @@ def _after_rewind(job: Report, command: CommandLine) -> Iterator[str]:
         f"--prefix={job['prefix']}": job["prefix"],
         "--delete": counts["undeleted"] or job["state"] != "done",  # then the counts may lack the last batch
         "--skip-denied": job["skip_denied"],
+        "--publish": job.get("publish"),
     }
     yield f"To undo the rewind, and also all later writes{'' if wanted['--delete'] else ' except new keys'}, run:"
     yield f"  {command('buckets', 'rewind', job['bucket'], '--to', job['began'], *filter(wanted.get, wanted))}"

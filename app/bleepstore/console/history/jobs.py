@@ -108,7 +108,7 @@ def preview_undo() -> flask.Response:
         raise Failure("Only a rewind that has ended can be undone.", 409)
     deletes = bool(job["counts"]["undeleted"]) or job["state"] == "failed"  # then the counts may lack the last batch
     order = {name: job[name] for name in ("key", "prefix", "skip_denied")} | {"time": job["began"], "delete": deletes}
-    return _start(job["bucket"], "rewind", order | {"dry_run": True})
+    return _start(job["bucket"], "rewind", order | {"publish": job.get("publish", False), "dry_run": True})
 
 
 def chosen(name: str) -> dict[str, str]:
