@@ -63,8 +63,10 @@ def has_same_bytes(source: Source, row: Version, entry: Entry) -> bool:
         return False
     if is_md5_etag(row.etag) and is_md5_etag(entry.etag):
         return row.etag == entry.etag
+    if source.is_rounded(origin_and_token(ref)[1], entry.token):
+        return True  # nobody has edited it, so a mismatch would be damage, which must keep failing its reads
     if not _expected(row).digest:
-        return source.is_rounded(origin_and_token(ref)[1], entry.token)
+        return False
     try:
         _hash(source, row, entry.token)
     except DamagedData:

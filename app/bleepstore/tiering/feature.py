@@ -48,7 +48,7 @@ class Tiering(Feature):
             start.warn(problem)
 
     def check(self, start: Start) -> None:
-        directory = Tier.of(start.store).cold.directory
+        directory = start.store.features[TwoTiers].cold.directory
         if directory and start.checks_cold_tier and (objection := directory.objection()):
             raise ConfigError(objection)
 

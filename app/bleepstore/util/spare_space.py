@@ -26,6 +26,12 @@ def is_lacking(error: Exception) -> bool:
     return isinstance(error, apsw.FullError) or getattr(error, "extendedresult", 0) == apsw.SQLITE_IOERR_SHMSIZE
 
 
+def lacks_inodes(database: str) -> bool:
+    """Return whether the disk has no inodes for the log and its index. Raises: OSError."""
+    disk = os.statvfs(os.path.dirname(database) or ".")
+    return disk.f_files > 0 and disk.f_favail < len(log_files(database))
+
+
 def keep(database: str) -> None:
     """Reserve as much of SPARE_BYTES as the disk has. Call this after closing the database."""
     with suppress(OSError):

@@ -155,6 +155,9 @@ def test_a_damaged_file_fails_its_ranges_and_its_download(attach, put):
     assert bucket.get(key, Range="bytes=70000-3000000") == LARGE[70_000:3_000_001]
     assert "InternalError" in bucket.error("copy_object", Key="copy", CopySource=f"{bucket.bucket}/{key}")
     assert "origin.unreadable" in bucket.server.log()
+    os.utime(root / "1000", (0, int((root / "1000").stat().st_mtime)))  # as tar does
+    bucket.run("scan")
+    assert_fails(bucket, "1000")
     flip_bit(root / "300000", 300_000 - 10)
     assert bucket.get("300000", Range="bytes=65535-65537") == LARGE[65_535:65_538]
 

@@ -649,7 +649,7 @@ def test_a_name_that_could_become_another_is_refused_without_a_request(old):
     _, writer = opened(old, prefix="in/")
     keys = ["", ".", "..", "../out", "a/../../out", "a/./b", "a/..", "x" * 1_022]
     keys += {
-        "aws": ["/a", "a//b", "..\\out"],
+        "aws": ["/a", "a//b", "..\\out", "a__XLDIR__"],
         "gcp": ["a\nb", "a\r"],
         "azure": ["/a", "a//b", "..\\out", "a.", "a./b", "a/", "a\x85", "a\ufffe", "a/" * 253 + "b"],
     }[old.backend]

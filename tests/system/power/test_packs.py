@@ -105,4 +105,4 @@ def test_a_full_disk_refuses_fragments_and_deletes_its_way_out(powered: PoweredD
         for ref in refs:
             disk.delete(ref)
     assert len(refs) > 100
-    assert eventually(lambda: not list(powered.path.glob("fragments/packs/*/*")))
+    assert eventually(lambda: not disk.fragments(0x4F) and not list(powered.path.glob("fragments/packs/*/*")))

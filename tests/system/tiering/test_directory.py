@@ -13,6 +13,7 @@ from botocore.exceptions import ClientError
 
 from tests.support import tiered_cluster, tiers
 from tests.support.cluster import Cluster
+from tests.support.commands import command
 from tests.support.comparer import assert_holds, snapshot
 from tests.support.disks import mount_tmpfs, unmount
 from tests.support.servers import STORAGE_PREFIX, RunningServer, ServerDied
@@ -132,6 +133,14 @@ def test_tier_init_refuses_a_directory_with_other_files(site, name):
     with pytest.raises(ServerDied, match=f"has other files, such as {name}"):
         server.start()
     assert set(site.folder.glob("used/**")) == before
+
+
+def test_config_check_names_the_other_files_before_the_first_start(site):
+    (used := site.folder / "used").mkdir()
+    server = RunningServer(site.folder / "new", environ=tiers.tiered(site.gateway | {DIRECTORY: str(used)}))
+    assert "the configuration is valid" in command(server, "config", "check")[0]
+    (used / "photo.jpg").touch()
+    assert "has other files" in command(server, "config", "check", status=2)[1]
 
 
 def test_tier_init_ignores_the_files_of_the_disk_and_can_be_repeated(site):

@@ -60,6 +60,8 @@ def unusable(path: str, error: apsw.Error) -> ServiceUnavailable:
     """
     if spare_space.is_lacking(error):
         return ServiceUnavailable(f"{path}: the disk is full, so the database cannot be opened. Free some space.")
+    if isinstance(error, apsw.CantOpenError) and spare_space.lacks_inodes(path):
+        return ServiceUnavailable(f"{path}: the disk is full, because it has no free inodes. Delete some files.")
     if isinstance(error, apsw.NotADBError | apsw.CorruptError):
         problem = (
             f"{path} is damaged, or is not a database ({error}). Check the path, save what is readable with "

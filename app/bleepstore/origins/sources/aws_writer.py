@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 from typing import Final
 from urllib.parse import quote, urlencode
@@ -47,7 +48,11 @@ class S3Writer(RemoteWriter[S3Source]):
     def __init__(self, source: S3Source, mark: str) -> None:
         super().__init__(source, mark)
         if source.settings.aws.endpoint_url:  # services that store files may turn such a name into another
-            self._bad_names = EMPTY_SEGMENT, BACKSLASH
+            self._bad_names = (
+                EMPTY_SEGMENT,
+                BACKSLASH,
+                (re.compile(r"__XLDIR__(/|\Z)"), "MinIO takes __XLDIR__ for a slash"),
+            )
 
     def put(self, new: Outgoing, token: str | None, *, is_conditional: bool) -> Entry:
         try:

@@ -111,6 +111,16 @@ def test_deletes_make_room_on_a_full_disk_after_a_restart(
     assert not [path for path in disk.glob("**/?/?/*") if len(path.name) == 32]
 
 
+def test_a_start_names_the_inodes_that_another_program_has_used_up(disk: Path, start_server: StartServer) -> None:
+    subprocess.run(["mount", "-o", "remount,nr_inodes=100", disk], check=True)
+    server = start_server(data_dir=disk / "data")
+    assert server.terminate() == 0
+    for number in range(os.statvfs(disk).f_favail):
+        (disk / f"other-{number}").touch()
+    with pytest.raises(ServerDied, match="no free inodes"):
+        server.start()
+
+
 def test_blobs_in_sqlite_are_served_after_their_own_disk_has_filled(disk: Path, start_server: StartServer) -> None:
     """R-11: the metadata's ballast is on another disk."""
     blobs = {"BLEEPSTORE_STORAGE_BACKEND": "sqlite", "BLEEPSTORE_STORAGE_SQLITE_PATH": str(disk / "objects.db")}

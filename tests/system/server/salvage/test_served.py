@@ -195,7 +195,7 @@ def test_a_damaged_log_stops_servers_and_commands_instead_of_dropping_acknowledg
         assert server.start(wait=False).process.wait() != 0
         assert log.read_bytes() == damaged
     assert "acknowledged writes would be lost" in server.log()
-    assert "write-ahead log: it is damaged" in command(server, "salvage")[0]
+    assert re.search(r"log: it is damaged.* written at 20\S+Z.*policies", command(server, "salvage")[0])
     command(server, "salvage", "--accept")
     command(server, "fsck", "--adopt")  # without a start in between
     s3 = server.start().client()

@@ -24,6 +24,7 @@ from typing import Final, NamedTuple
 import apsw
 
 from bleepstore import runtime
+from bleepstore.domain.dates import exact_time
 from bleepstore.domain.errors import ServiceUnavailable
 from bleepstore.metadata import properties
 from bleepstore.metadata.base import EditNotes
@@ -204,7 +205,14 @@ def _fill(path: str, pages: Pages, options: Options) -> Iterator[str]:
         options.tell("building the indexes")
         new.execute(";".join((repair.DROP_REPLACED, *(sql for _, sql in indexes))))
         if pages.is_log_cut:
-            yield "write-ahead log: it is damaged, so the latest changes may be lost"
+            newest_ms = new.execute("SELECT modified_ms FROM versions ORDER BY sequence DESC LIMIT 1").get
+            since = (
+                "" if newest_ms is None else f" The last object that is left was written at {exact_time(newest_ms)}."
+            )
+            yield (
+                f"write-ahead log: it is damaged, so the latest changes may be lost.{since} Later changes of policies, "
+                "ACLs, locks, users and keys may be undone too, so repeat them before you let other clients in"
+            )
         yield from repair.repair_buckets(new, options.region, runtime.now_ms())
         yield from describe_gaps(new, copier.trees)
         yield from repair.repair_objects(new, copier.trees, options.is_intact, os.path.join(folder, "data"))

@@ -367,8 +367,9 @@ class Packs:
             if self._is_at_its_path(fd, name):
                 files.unlink(self._files.unsettled_path(name))
                 self._remove_if_empty(fd, name)
-        except OSError:
-            self._stuck[name] = time.monotonic(), entries(tags)
+        except OSError as error:
+            if error.errno != errno.ENOSPC:  # the next delete makes room
+                self._stuck[name] = time.monotonic(), entries(tags)
         finally:
             os.close(fd)
 
