@@ -98,7 +98,7 @@ def _conclusion(job: Report, command: CommandLine) -> Iterator[str]:
 
 def _after_rewind(job: Report, command: CommandLine) -> Iterator[str]:
     counts = job["counts"]
-    if counts["kept"] and not job["delete"]:
+    if counts["kept"] and not (job["delete"] or counts.get("private") or counts.get("appended")):
         yield "To delete the kept keys too, add --delete."
     if counts.get("private"):
         yield _REMEDIES["private"]
