@@ -91,7 +91,7 @@ def test_names_stay_text_in_the_trash(site, root, new_tab):
     assert tab.page.evaluate(INJECTED, paths) == []
     tab.go(at(bucket, "/trash", prefix=keys[6]))
     tab.press("Empty")
-    tab.see(f"begins with {keys[6]}")
+    tab.see(f"whose key is {keys[6]}")
     assert tab.page.locator("[data-injected]").count() == 0
 
 
